@@ -1,6 +1,6 @@
 /**
- * The names that result fields had before version 2. Version 1 responds with them. Nodes also exchange their reports
- * under them, because a cluster can contain nodes of an older release.
+ * The names that result fields had before version 2. Version 1 responds with them, the command line prints them,
+ * and the peer protocol uses them in the reports that nodes exchange.
  */
 import { isObject } from './json.js';
 import type { MethodName, ResultOf } from './methods/table.js';

@@ -81,10 +81,7 @@ export interface DecodedWrite extends MapHeaders, WriteOptions {
 
 export const isMapWrite = (headers: string): boolean => headers.startsWith(WRITE_PREFIX);
 
-/**
- * The options are a line of JSON before the mark.
- * With `ifContains`, an empty line precedes them.
- */
+/** The options are a line of JSON before the mark. With `ifContains`, an empty line precedes them, which readers skip. */
 export function encodeMapWrite(only: KeyCondition, mark: MapMark, headers?: string, options?: WriteOptions): string {
   const line = options === undefined ? '' : `${JSON.stringify(options)}\n`;
   const emptyLine = options?.ifContains === undefined ? '' : '\n';

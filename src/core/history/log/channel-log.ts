@@ -43,7 +43,7 @@ export interface LogIndex {
   entriesWithoutData?(): readonly Entry[];
 }
 
-/** A peer's report, with the log's creation time on this node's clock. That time is null if the peer did not send it. */
+/** A peer's report, with the log's creation time on this node's clock. */
 export interface ReportedLog extends ReplicaStateEntry {
   readonly createdAt: number;
 }

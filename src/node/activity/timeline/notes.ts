@@ -3,7 +3,6 @@ import { MAX_RECORDED_CHANNELS } from '../../../core/monitoring/publish-observer
 import { counted, duration } from '../wording.js';
 import type { FoundConnections, FoundMessages } from './search.js';
 
-/** The results of a search on all nodes. The maps are keyed by node ID. */
 /** The nodes that stopped during a period. */
 export interface Departures {
   readonly dated: readonly { readonly nodeId: string; readonly ageMs: number }[];
@@ -11,6 +10,7 @@ export interface Departures {
   readonly undated: readonly string[];
 }
 
+/** The results of a search on all nodes. The maps are keyed by node ID. */
 export interface Findings {
   readonly periodMs: number;
   readonly connections: ReadonlyMap<string, FoundConnections>;
