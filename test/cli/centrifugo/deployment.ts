@@ -54,7 +54,7 @@ export class Server {
 export async function startLumesh(t: Test, { settings }: Migration, count: number): Promise<Server[]> {
   // The nodes use free loopback ports, so the addresses of the operator's file are only validated.
   t.strictSame(
-    missingSettings(loadConfig({ settings }), () => true),
+    missingSettings(loadConfig({ settings }), [], () => true),
     [],
   );
   const nodes: RunningNode[] = [];

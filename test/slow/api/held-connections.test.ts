@@ -57,6 +57,7 @@ for (const [protocol, publish] of [
       const hasProxy = transport === 'the PROXY protocol';
       const node = await startNode('node-1', {
         api: { bind: '127.0.0.1', ...(transport === 'TLS' && { tls }) },
+        servers: [],
         trustedProxies: hasProxy ? ['127.0.0.1'] : [],
       });
       t.teardown(() => node.close());

@@ -10,6 +10,7 @@ const root = t.testdir({});
 
 const settingsIn = (folder: string) => (id: string) => [
   `clients.token.hmacSecret=${TOKEN_SECRET}`,
+  'clients.subscribe=*',
   `storage.directory=${join(folder, id)}`,
   'storage.bootstrap=2',
 ];
@@ -59,7 +60,11 @@ t.test(
   async (t) => {
     const stored = [`storage.directory=${join(root, 'seed')}`, 'storage.bootstrap=1'];
     const secret = `clients.token.hmacSecret=${TOKEN_SECRET}`;
-    const cluster = await Cluster.start(1, (id) => [secret, ...(id === 'node-1' ? stored : [])], { direct: true });
+    const cluster = await Cluster.start(
+      1,
+      (id) => [secret, 'clients.subscribe=*', ...(id === 'node-1' ? stored : [])],
+      { direct: true },
+    );
     t.teardown(() => cluster.stop());
     const [seed] = cluster.nodes;
     const { peers } = seed.addresses;

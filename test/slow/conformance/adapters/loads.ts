@@ -38,7 +38,7 @@ export const GUARDED = {
   servers: [...SERVERS, streamListener],
   // Each port has its own user, because failed logins delay the user's later ones.
   access: { users: ['redis', 'app'].map((username) => ({ username, password: 'secret' })) },
-  clients: { token: { hmacSecret: TOKEN_SECRET } },
+  clients: { token: { hmacSecret: TOKEN_SECRET }, subscribe: ['*'] },
 };
 
 /** A way to receive the data that `Loads.publish` sends. */

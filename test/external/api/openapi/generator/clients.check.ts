@@ -73,7 +73,14 @@ function on_call(request) return { method = request.method } end`;
   ];
   const servers = [
     { port: 0, bind: '127.0.0.1', entry },
-    { port: 0, bind: '127.0.0.1', options: [{ name: 'token_hmac_secret', value: TOKEN_SECRET }] },
+    {
+      port: 0,
+      bind: '127.0.0.1',
+      options: [
+        { name: 'token_hmac_secret', value: TOKEN_SECRET },
+        { name: 'subscribe', value: '*' },
+      ],
+    },
   ];
   const [node] = await startStreamNodes(t, { storing: 1, settings: { access: { users }, history, servers } });
   return node;
