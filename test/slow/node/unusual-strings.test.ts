@@ -39,7 +39,8 @@ end`;
 const CENTRIFUGE = `
 function on_connect()
   return { user = 9007199254740993, info = { id = 9007199254740993 }, channels = { long = { data = { id = 9007199254740993 } } } }
-end`;
+end
+function on_subscribe() end`;
 
 /** The concatenated request bodies that the webhook received. */
 let hookBodies = '';

@@ -173,6 +173,7 @@ t.test('Discovery: a node bound to :: accepts IPv4 and IPv6 peers and clients', 
   const first = await startNode('node-1', {
     cluster: { bind: '::', secret: 'for a test' },
     servers: [{ port: 0, bind: '::', entry }],
+    clients: { subscribe: ['*'] },
   });
   t.teardown(() => first.close());
   const portOf = (address: string) => address.slice(address.lastIndexOf(':') + 1);

@@ -17,6 +17,7 @@ t.test('A node in a full container closes the clients whose backlog is in the ke
   const listener = { port: 0, bind: '127.0.0.1' };
   const settings = loadSettings('node-1', {
     trustedProxies: ['127.0.0.1'],
+    clients: { subscribe: ['*'] },
     servers: [
       { ...listener, entry: `${luaFolder}entry.websocket.lua` },
       { ...listener, protocol: 'socket', entry: `${luaFolder}entry.socket.lua` },
