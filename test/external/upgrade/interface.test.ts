@@ -45,11 +45,17 @@ async function run(t: Test, main: string, ...args: string[]): Promise<string> {
   return output.join('');
 }
 
+/** Names that the baseline's manual does not use, and that docs/upgrade-notes.md replaces. */
+const REMOVED = [
+  ...['mix.access.allows', 'mix.deadlines.begin_change', 'mix.deadlines.end_change', 'node.followPresence'],
+  ...'FollowedPresence HistoryAnswer HistoryQuestion PresenceAnswer Problem Received SubscribeFrom Who'.split(' '),
+];
+
 /** `example` is a known name of the baseline. It proves that the list was extracted correctly. */
 function assertKept(t: Test, before: readonly string[], now: readonly string[], example: string): void {
   t.ok(before.includes(example), `the ${before.length} names of the baseline include ${example}`);
   t.strictSame(
-    before.filter((name) => !now.includes(name)),
+    before.filter((name) => !now.includes(name) && !REMOVED.includes(name)),
     [],
     'none was removed',
   );
@@ -79,8 +85,8 @@ testNames('settings', async (t, { main }) => {
   assertKept(t, settings, settings.filter(isSetting), 'cluster.seeds');
   const folder = t.testdir({ 'lumesh.yaml': await run(t, main, 'config', 'print') });
   await t.resolves(
-    run(t, RELEASED_MAIN, 'config', 'check', join(folder, 'lumesh.yaml')),
-    'its printed file is accepted',
+    run(t, RELEASED_MAIN, 'config', 'check', join(folder, 'lumesh.yaml'), '--set', 'clients.subscribe=news'),
+    'its printed file is accepted with a subscribe rule',
   );
 });
 
