@@ -1,7 +1,6 @@
 /** Runs the proxy configurations in docs/proxies.md in front of full nodes. The folder `failover` tests them during failures. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import { join } from 'node:path';
 import { Centrifuge } from 'centrifuge';
 import { exportJWK, generateKeyPair, SignJWT } from 'jose';
 import t, { type Test } from 'tap';
@@ -39,17 +38,21 @@ async function startProxy(t: Test, name: ProxyName, front: number, port: number,
 
 /** Starts three nodes behind all installed proxies. */
 async function startBehindProxies(t: Test) {
-  const entry = join(
-    t.testdir({ 'entry.lua': 'function on_message() end\nfunction on_sse() return true end' }),
-    'entry.lua',
-  );
   const [port, healthPort, ...ports] = await claimPorts(2 + INSTALLED.length);
   const nodes = [];
   for (const [i, bind] of NODES.entries()) {
     const cluster = { seeds: nodes.map(({ addresses }) => addresses.peers) };
-    const servers = [{ port, bind, entry, centrifuge: true, maxConnections: MAX_CONNECTIONS }];
+    const servers = [{ port, bind, centrifuge: true, maxConnections: MAX_CONNECTIONS }];
     const api = { bind, healthPort };
-    nodes.push(await startNode(`node-${i + 1}`, { api, cluster, servers, history: [{ channels: ['a'], size: 10 }] }));
+    nodes.push(
+      await startNode(`node-${i + 1}`, {
+        api,
+        cluster,
+        servers,
+        clients: { subscribe: ['a'] },
+        history: [{ channels: ['a'], size: 10 }],
+      }),
+    );
   }
   t.teardown(() => Promise.all(nodes.map((node) => node.close())));
   const proxies = INSTALLED.map((name, i) => ({ name, front: ports[i] }));
