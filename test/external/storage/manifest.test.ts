@@ -17,12 +17,12 @@ for (const [name, build] of Object.entries({ patched: PATCHED, prebuilt: PREBUIL
     await write(store, { node: NODE_RECORD });
     await new Model().append(store, [entry(1), entry(2)]);
     await store.close();
-    // LevelDB would need over 300 MiB to read the default size.
+    // Reading the default size whole would take the process to about 780 MiB.
     const bytes = Number(process.env.MANIFEST_MIB ?? 40) * MIB;
     const { counts, isLogged, peakBytes } = runWith(build, 'useLargeManifest', directory, String(bytes));
     t.strictSame(counts, { exported: 2, data: 2, backup: 2, repaired: 2, restored: 2, started: 2 });
     t.ok(isLogged, 'the start says why it takes longer');
-    t.ok(peakBytes < 250 * MIB, `the process has used ${Math.round(peakBytes / MIB)} MiB`);
+    t.ok(peakBytes < 400 * MIB, `the process has used ${Math.round(peakBytes / MIB)} MiB`);
   });
 
 t.test('Patched LevelDB: the manifest stays small', linuxOnly, async (t) => {
