@@ -17,7 +17,11 @@ t.test(
   'lumesh rebalance: stops for sticky clients, and otherwise evens them out without a loss',
   { skip: missing('nginx', '-v'), timeout: 300_000 },
   async (t) => {
-    const settings = ['servers.0.protocol=centrifuge', 'history=[{channels: [news], size: 10000}]'];
+    const settings = [
+      'servers.0.protocol=centrifuge',
+      'clients.subscribe=news',
+      'history=[{channels: [news], size: 10000}]',
+    ];
     const cluster = await Cluster.start(3, settings, { direct: true });
     t.teardown(() => cluster.stop());
     const { api } = cluster.nodes[2].addresses;

@@ -15,7 +15,7 @@ import { startNginx } from '../proxies.js';
 const KILLS = Number(process.env.KILLS ?? 2);
 const PARTS_PER_KILL = 100;
 const PARTS = KILLS * PARTS_PER_KILL;
-const HISTORY = ['history=[{channels: ["ai.*"], size: 2000}]'];
+const SETTINGS = ['clients.subscribe=ai.*', 'history=[{channels: ["ai.*"], size: 2000}]'];
 
 const skip = browserPath === null ? 'no chromium here' : missing('nginx', '-v');
 
@@ -23,7 +23,7 @@ t.test(
   `Server-sent events: a page receives all ${PARTS} parts while its node is killed ${KILLS} times`,
   { skip, timeout: 600_000 },
   async (t) => {
-    const cluster = await Cluster.start(4, HISTORY);
+    const cluster = await Cluster.start(4, SETTINGS);
     t.teardown(() => cluster.stop());
     const page = await openPage(t, cluster);
     const parts = Array.from({ length: PARTS }, (_, i) => (i % 50 === 49 ? `${i}.\n` : `wörd ${i} `));
