@@ -63,7 +63,8 @@ t.test('release: the chart names the published image, and the packages their rep
   for (const path of ['deploy/helm', 'package.json', 'clients/typescript/package.json'])
     cpSync(path, join(root, path), { recursive: true });
   const packageIn = (folder) => JSON.parse(readFileSync(join(root, folder, 'package.json'), 'utf8'));
-  const secrets = 'secrets.cluster=a,secrets.api=b,secrets.clientToken=c';
+  const secrets =
+    'secrets.cluster=a,secrets.api=b,secrets.clientToken=c,secrets.metrics=d,config.clients.subscribe={news}';
   const imagesOfChart = () => [
     ...new Set(
       String(execFileSync('helm', ['template', join(root, 'deploy/helm'), '--set', secrets])).match(/(?<= image: ).*/g),
