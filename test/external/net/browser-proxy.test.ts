@@ -20,6 +20,7 @@ async function startBehindNginx(t, prefix: string) {
   const options = [{ name: 'path', value: prefix || '/' }];
   const node = await startNode('one', {
     access: { users: [admin] },
+    clients: { subscribe: ['news'] },
     servers: [{ port: 0, bind: '127.0.0.1', entry: `${luaFolder}entry.websocket.lua`, centrifuge: true, options }],
   });
   t.teardown(() => node.close());

@@ -11,7 +11,11 @@ import { browserPath, startBrowser } from '../../console/browser.js';
 import { goBuild } from '../../go.js';
 
 const history = [{ channels: ['keep.*'], size: 100, ttlSeconds: 300, presence: true }];
-const [one, two] = await startMesh(2, { servers: [shipped({ client_publish: true })], history });
+const [one, two] = await startMesh(2, {
+  servers: [shipped({ client_publish: true })],
+  clients: { subscribe: ['*'] },
+  history,
+});
 t.teardown(() => Promise.all([one.close(), two.close()]));
 
 const run = promisify(execFile);
