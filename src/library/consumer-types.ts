@@ -24,8 +24,13 @@ export interface Consumers {
     leases: readonly string[],
     options?: Pick<PullOptions, 'leaseSeconds'>,
   ): Promise<number>;
-  /** Checks whether a consumer has acknowledged the message at a position. */
-  acknowledged(channel: string, consumer: string, position: string, options?: UserOption): Promise<boolean>;
+  /** Checks whether a consumer has acknowledged the message at a position, and waits up to `waitSeconds` until it has. */
+  acknowledged(
+    channel: string,
+    consumer: string,
+    position: string,
+    options?: UserOption & { readonly waitSeconds?: number },
+  ): Promise<boolean>;
   /** Lists one page of the consumers of one channel or of all channels. */
   list(options?: {
     readonly channel?: string;

@@ -32,7 +32,7 @@ export const HTTP2_LIMITS = {
 };
 
 /** The methods whose calls can stay open for a long time. */
-const LONG_CALL = /\/(Subscribe|FollowPresence|PublishStream|Pull|CallScript|Watch)$/;
+const LONG_CALL = /\/(Subscribe|FollowPresence|PublishStream|Pull|IsAcknowledged|CallScript|Watch)$/;
 
 /**
  * The user agents of the libraries that keep their calls open after a GOAWAY. grpc-js is not among them: Node.js cancels

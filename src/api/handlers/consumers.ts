@@ -165,12 +165,26 @@ function createHandler(source: Source): Admin['consumers.create'] {
     );
 }
 
+function acknowledgedHandler(source: Source): Admin['consumers.acknowledged'] {
+  return (params, done, fail, context) =>
+    withPosition(params.position, fail, (position) =>
+      source.consumers.acknowledged({
+        id: idOf(params),
+        position,
+        waitMs: toMs(params.waitSeconds),
+        isCancelled: () => context?.isCancelled() ?? false,
+        done: answer(({ acknowledged }) => done({ acknowledged }), fail),
+      }),
+    );
+}
+
 export function consumerHandlers(source: Source): ConsumerHandlers {
   return {
     'consumers.pull': pullAsJson(source),
     'consumers.list': listHandler(source),
     'consumers.retry': retryHandler(source),
     'consumers.create': createHandler(source),
+    'consumers.acknowledged': acknowledgedHandler(source),
     'consumers.ack'(params, done, fail) {
       const id = idOf(params);
       const confirmed = answer(() => done({}), fail);
@@ -200,13 +214,6 @@ export function consumerHandlers(source: Source): ConsumerHandlers {
         source.consumers.request<'extend'>(
           { op: 'extend', id: idOf(params), ranges, ms: toMs(params.leaseSeconds) },
           answer((change) => done(leaseChangeOf(change)), fail),
-        ),
-      ),
-    'consumers.acknowledged': (params, done, fail) =>
-      withPosition(params.position, fail, (position) =>
-        source.consumers.request<'isAcknowledged'>(
-          { op: 'isAcknowledged', id: idOf(params), position },
-          answer(({ acknowledged }) => done({ acknowledged }), fail),
         ),
       ),
     'consumers.reset'(params, done, fail) {

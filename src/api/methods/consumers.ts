@@ -85,6 +85,7 @@ const pulledMessages = {
 const isOne = (...values: readonly unknown[]): boolean => values.filter((value) => value !== undefined).length === 1;
 const oneOf = (...names: string[]) => refusing(notExactlyOne(...names.map(given)));
 const LEASES_OR_POSITIONS = 'either leases or positions is required';
+const waitSeconds = seconds(0, 300).default(0);
 const leaseSeconds = seconds(0.1, MAX_LEASE_SECONDS).default(30);
 
 const poolLimit = z.enum(['maxPending', 'maxDelayed']);
@@ -198,7 +199,7 @@ export const CONSUMER_METHODS = {
     params: z.strictObject({
       ...backendConsumer,
       max: integer(1, MAX_BATCH).default(1).describe('Maximum number of messages.'),
-      waitSeconds: seconds(0, 300).default(0).describe('How long to wait if no message is available.'),
+      waitSeconds: waitSeconds.describe('How long to wait if no message is available.'),
       leaseSeconds: leaseSeconds.describe('An unacknowledged message is delivered again after this time.'),
       start: consumerStart,
       maxAttempts: integer(0, MAX_ATTEMPTS)
@@ -289,7 +290,7 @@ export const CONSUMER_METHODS = {
     example: { params: { ...batchExample, leaseSeconds: 60 }, result: { leased: 1, refused: [] } },
   }),
   'consumers.acknowledged': method({
-    summary: 'Checks whether a consumer has acknowledged a message.',
+    summary: 'Checks whether a consumer has acknowledged a message, or waits until it has.',
     details:
       'A message also counts as acknowledged if the consumer has passed it because of a reset, a gap or a move to the dead-letter channel.',
     roles: READERS,
@@ -297,7 +298,13 @@ export const CONSUMER_METHODS = {
     channels: ofChannel,
     kind: 'read',
     audit: false,
-    params: z.strictObject({ ...anyConsumer, position: position.describe('The position of the message.') }),
+    params: z.strictObject({
+      ...anyConsumer,
+      position: position.describe('The position of the message.'),
+      waitSeconds: waitSeconds.describe(
+        'How long to wait for the acknowledgement. The call returns as soon as it arrives.',
+      ),
+    }),
     result: z.object({ acknowledged: flag('False also if the consumer does not exist or started after the message.') }),
     errors: { invalid_argument: NO_POSITION },
     example: {

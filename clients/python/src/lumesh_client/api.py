@@ -1041,7 +1041,7 @@ class ConsumersAcknowledgedResult:
 
 @dataclass(frozen=True, kw_only=True)
 class ConsumersAcknowledgedParams(Params[ConsumersAcknowledgedResult]):
-    """Checks whether a consumer has acknowledged a message."""
+    """Checks whether a consumer has acknowledged a message, or waits until it has."""
 
     _method = "consumers.acknowledged"
     _is_repeatable = True
@@ -1053,6 +1053,8 @@ class ConsumersAcknowledgedParams(Params[ConsumersAcknowledgedResult]):
     """The user ID of a client's consumer. Omit it for a backend's consumer."""
     position: str
     """The position of the message."""
+    wait_seconds: float | None = None
+    """How long to wait for the acknowledgement. The call returns as soon as it arrives."""
 
 
 @dataclass(frozen=True, kw_only=True)

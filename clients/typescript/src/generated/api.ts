@@ -809,6 +809,8 @@ export interface ConsumersAcknowledgedParams {
   user?: string | undefined;
   /** The position of the message. */
   position: string;
+  /** How long to wait for the acknowledgement. The call returns as soon as it arrives. */
+  waitSeconds?: number | undefined;
 }
 
 export interface Consumer {
@@ -1943,7 +1945,7 @@ export interface Methods {
   "consumers.release": { params: ConsumersReleaseParams; result: ConsumersReleaseResult };
   /** Renews the leases of pulled messages. */
   "consumers.extend": { params: ConsumersExtendParams; result: ConsumersExtendResult };
-  /** Checks whether a consumer has acknowledged a message. */
+  /** Checks whether a consumer has acknowledged a message, or waits until it has. */
   "consumers.acknowledged": { params: ConsumersAcknowledgedParams; result: ConsumersAcknowledgedResult };
   /** Lists consumers with their lag. */
   "consumers.list": { params: ConsumersListParams; result: ConsumersListResult };

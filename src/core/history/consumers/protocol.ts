@@ -79,7 +79,8 @@ export interface Requests {
   readonly reset: { readonly to: Position | 'oldest' | 'new' };
   /** With `createdAt`, only that consumer is deleted, and not a later one with its name. `isQuery` deletes nothing. */
   readonly delete: { readonly createdAt?: number; readonly isQuery?: boolean };
-  readonly isAcknowledged: { readonly position: Position };
+  /** The leader may delay a negative result by up to `waitMs`. */
+  readonly isAcknowledged: { readonly position: Position; readonly waitMs?: number };
   /** Returns the progress of retrying dead letters, after storing `progress` if it is given. */
   readonly retried: { readonly progress?: RetryProgress };
 }

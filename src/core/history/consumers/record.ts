@@ -107,3 +107,6 @@ export function decodeRecord(value: Uint8Array): ConsumerRecord {
 
 /** Returns the offset up to which no message is left to acknowledge. */
 export const floorOf = ({ offset, pending }: ConsumerRecord): number => (pending.runs[0]?.from ?? offset + 1) - 1;
+
+export const hasAcknowledged = (record: ConsumerRecord, offset: number): boolean =>
+  offset > record.start && offset <= record.offset && record.pending.find(offset) === undefined;

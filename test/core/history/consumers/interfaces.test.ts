@@ -356,3 +356,22 @@ t.test('Consumers: the pages of the list contain each consumer once', async (t) 
   );
   t.strictSame(paged, all.map(names));
 });
+
+t.test("Consumers: a backend waits for a device's acknowledgement, also before the consumer exists", async (t) => {
+  const channel = 'd.ring';
+  const [position, later] = await publish(channel, 'ring', 'again');
+  const params = { channel, consumer: 'phone', user: 'ida', position, waitSeconds: 60 };
+  const grpc = lumeshClient(gateway.addresses.grpc!);
+  t.teardown(() => grpc.close());
+  const results = Promise.all([
+    library.consumers.acknowledged(channel, 'phone', position, { user: 'ida', waitSeconds: 60 }),
+    post(gateway, '/v2/consumers.acknowledged', params).then((body) => JSON.parse(body).acknowledged),
+    new Promise((resolve) =>
+      grpc.IsAcknowledged({ ...params, wait_seconds: 60 }, (error, reply) => resolve(error ?? reply.acknowledged)),
+    ),
+  ]);
+  t.equal(await library.consumers.acknowledged(channel, 'phone', later, { user: 'ida', waitSeconds: 0.05 }), false);
+  const { client } = await device(t, 'ida', channel);
+  await client.request({ op: 'ack', channel, position });
+  t.strictSame(await results, [true, true, true]);
+});

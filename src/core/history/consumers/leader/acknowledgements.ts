@@ -13,7 +13,7 @@ import {
   type PositionRange,
   type Request,
 } from '../protocol.js';
-import type { ConsumerRecord } from '../record.js';
+import { type ConsumerRecord, hasAcknowledged } from '../record.js';
 import type { ConsumerChannel } from './consumer-channel.js';
 
 const OK = { ok: true } as const;
@@ -90,6 +90,5 @@ export function isAcknowledged(
   { id, position: { epoch, offset } }: Request<'isAcknowledged'>,
 ): Outcome<'isAcknowledged'> {
   if (!channel.contains([epoch, offset, offset])) return unknownPosition(id, [epoch, offset, offset]);
-  const isCovered = record !== undefined && offset > record.start && offset <= record.offset;
-  return { ok: true, acknowledged: isCovered && record.pending.find(offset) === undefined };
+  return { ok: true, acknowledged: record !== undefined && hasAcknowledged(record, offset) };
 }

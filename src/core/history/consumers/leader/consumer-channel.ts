@@ -5,8 +5,9 @@ import type { Position } from '../../../message/message.js';
 import type { LedChannel } from '../../durable/service/led-channel.js';
 import type { LedChannels } from '../../durable/service/led-channels.js';
 import type { RemovalCause } from '../../log/channel-log.js';
-import type { ConsumerId, Operation, Outcome, PositionRange, Respond } from '../protocol.js';
+import type { ConsumerId, Operation, Outcome, PositionRange, Request, Respond } from '../protocol.js';
 import { attachmentName, type ConsumerRecord, decodeRecord, encodeRecord } from '../record.js';
+import { WaitingChecks } from './waiting-checks.js';
 
 /** A takeover sends all attachments of a channel in one frame, so delayed messages must not make them much larger. */
 const LARGE_BYTES = 4_194_304;
@@ -18,6 +19,8 @@ export interface RecordObserver {
 
 export class ConsumerChannel {
   readonly context: CoreContext;
+  /** Null until a request has waited, because most channels never have one. */
+  private checks: WaitingChecks | null = null;
   /** The decoded records of worker pools, by attachment name. Those of subscriptions are small and numerous. */
   private readonly decoded = new Map<string, ConsumerRecord>();
   /** The records whose changes have yet to be sent, and the responses that depend on them. */
@@ -152,7 +155,19 @@ export class ConsumerChannel {
     if (this.held.size === 0) return;
     if (this.log.isLed) for (const [name, record] of this.held) this.log.attach(name, encodeRecord(record));
     if (this.log.isLed) this.observer.recordsSent(this.log, this.held);
+    const sent = this.checks === null ? [] : [...this.held];
     this.held.clear();
     for (const done of this.heldResponses.splice(0)) this.confirmSent(done);
+    for (const [name, record] of sent) this.checks?.changed(name, record);
+  }
+
+  /** Calls `done` when the message is acknowledged or the request's time is up. The channel stays in the cache meanwhile. */
+  whenAcknowledged(request: Request<'isAcknowledged'>, done: () => void): void {
+    this.checks ??= new WaitingChecks(this.context.clock);
+    this.log.pin();
+    this.checks.add(request, () => {
+      done();
+      this.log.unpin();
+    });
   }
 }

@@ -147,6 +147,7 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
       log.touch();
       const { channel, dispatchers } = served;
       if (request.op === 'pull') return this.pull(served, request, respond);
+      if (request.op === 'isAcknowledged') return this.check(channel, request, respond);
       const outcome = this.apply(channel, request);
       if (outcome === null) return respond(null);
       channel.confirm(
@@ -179,13 +180,22 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     });
   }
 
+  private check(channel: ConsumerChannel, request: Request<'isAcknowledged'>, respond: Respond): void {
+    if (!channel.log.isLed) return respond(null);
+    const outcome = isAcknowledged(channel, channel.find(request.id), request);
+    if (!outcome.ok || outcome.acknowledged || !request.waitMs) channel.confirm(outcome, respond);
+    else channel.whenAcknowledged(request, () => this.check(channel, { ...request, waitMs: 0 }, respond));
+  }
+
   /** Returns null if the request must be repeated later. */
-  private apply(channel: ConsumerChannel, request: Exclude<Request, { op: 'pull' }>): Outcome | null {
+  private apply(
+    channel: ConsumerChannel,
+    request: Exclude<Request, { op: 'pull' | 'isAcknowledged' }>,
+  ): Outcome | null {
     const { id, stamp } = request;
     if (request.op === 'open') return this.open(channel, request);
     if (request.op === 'create') return this.create(channel, request);
     const record = channel.find(id);
-    if (request.op === 'isAcknowledged') return isAcknowledged(channel, record, request);
     if (request.op === 'delete') return this.deleteIfSame(channel, record, request);
     if (record === undefined) return { ...failure('no_consumer', `${describe(id)} does not exist`), ended: 'deleted' };
     const earlier = earlierResult(record, stamp);
