@@ -68,6 +68,9 @@ class Model {
   }
 
   objectOf({ properties = {}, required = [] }, name) {
+    // A Python class of parameters names its result, which must therefore come first, even if another method uses them earlier.
+    const result = name.replace(/Params$/, 'Result');
+    if (result !== name && result in this.schemas) this.typeOf({ $ref: result });
     const prefix = name.replace(/(Params|Result)$/, (suffix) => (suffix === 'Params' ? suffix : ''));
     const fields = Object.entries(properties).map(([key, schema]) => ({
       key,

@@ -29,8 +29,9 @@ export function reportRefusedCall(
   publishObserver?.refused({ channels: channelsIn(params), address, reason: error.kind, text });
 }
 
-function channelsIn({ channel, channels, c, publishes }: Fields): readonly unknown[] {
-  if (Array.isArray(publishes)) return publishes.map((one) => one?.channel);
+function channelsIn({ channel, channels, c, publishes, mapWrites }: Fields): readonly unknown[] {
+  const items = [publishes, mapWrites].filter(Array.isArray).flat();
+  if (items.length > 0) return items.map((one) => (one?.set ?? one?.remove ?? one)?.channel);
   const named = channel ?? channels ?? c;
   return Array.isArray(named) ? named : [named];
 }

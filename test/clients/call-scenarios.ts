@@ -198,6 +198,34 @@ export const CALL_SCENARIOS: Scenarios = {
     t.equal((await client.run('mapGet', { channel })).keys, 0);
   },
 
+  async 'writes an ordered batch to a map once if its response is lost'(t, { client, id, urls }) {
+    const channel = `board.${id}`;
+    const proxy = await startProxy(t, urls[0]);
+    await client.run('connect', { url: proxy.url, ...LOGIN });
+    const writes = [
+      { channel, key: 'a', remove: true },
+      { channel, key: 'a', data: { n: 1 }, version: 7 },
+      { channel, key: 'b', data: 'text' },
+      { channel, key: 'c', data: 'over the limit' },
+      { channel, key: 'a', remove: true },
+    ];
+    proxy.faults.push('reset');
+    t.match(await client.run('mapBatch', { writes, ordered: true }), [
+      { channel, applied: false, reason: 'key_not_found' },
+      { applied: true, duplicate: true },
+      { applied: true, duplicate: true },
+      { error: { code: 'map_full' } },
+      { error: { code: 'not_ready' } },
+    ]);
+    const entries = [
+      { key: 'a', data: '{"n":1}', version: '7' },
+      { key: 'b', data: 'text' },
+    ];
+    t.match(await client.run('mapGet', { channel }), { entries });
+    t.strictSame(await client.run('mapBatch', { writes: [] }), []);
+    t.equal(proxy.count('batch'), 2);
+  },
+
   async 'repeats a publish without a key only if it was never sent'(t, context) {
     const { client, channel, urls } = context;
     const proxy = await startProxy(t, urls[0]);

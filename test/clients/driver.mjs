@@ -70,6 +70,7 @@ const OPERATIONS = {
   presence: ({ channel }) => lumesh.presence(channel),
   mapSet: ({ channel, key, data, ...options }) => lumesh.map.set(channel, key, payloadOf(data), options),
   mapRemove: ({ channel, key, ...options }) => lumesh.map.remove(channel, key, options),
+  mapBatch: async ({ writes, ...options }) => (await lumesh.map.batch(writes, options)).results,
   mapClear: ({ channel }) => lumesh.map.clear(channel),
   mapGet: ({ channel, ...options }) => lumesh.map.get(channel, options),
   call: ({ method, ...params }) => lumesh.call(method, params),

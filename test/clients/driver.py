@@ -71,6 +71,10 @@ def payload_of(data):
     return bytes(data["bytes"]) if isinstance(data, dict) and "bytes" in data else data
 
 
+def map_write(remove=False, **args):
+    return library.MapRemove(**args) if remove else library.MapSet(**args)
+
+
 def params_of(method, **params):
     return getattr(library.api, f"{method.title().replace('.', '')}Params")(**params)
 
@@ -101,6 +105,7 @@ OPERATIONS = {
     "presence": lambda **args: lumesh.presence(**args),
     "mapSet": lambda data, **args: lumesh.map.set(data=payload_of(data), **args),
     "mapRemove": lambda **args: lumesh.map.remove(**args),
+    "mapBatch": lambda writes, **args: lumesh.map.batch([map_write(**to_arguments(one)) for one in writes], **args),
     "mapClear": lambda **args: lumesh.map.clear(**args),
     "mapGet": lambda **args: lumesh.map.get(**args),
     "call": lambda **args: lumesh.call(params_of(**args)),

@@ -1,5 +1,6 @@
 /** The client for lumesh's backend API. */
 
+import { type BatchOptions, sendBatch, sendEach } from './batch.js';
 import { LumeshError } from './error.js';
 import type * as api from './generated/api.js';
 import { REPEATABLE_METHODS } from './generated/repeatable.js';
@@ -9,14 +10,13 @@ import { Maps } from './maps.js';
 import { checkNoOthers } from './options.js';
 import { type KeyOption, toParams } from './params.js';
 import { type Payload, withPayload } from './payload.js';
-import { type CallOptions, type LumeshOptions, type RetryOptions, type Send, Transport } from './transport.js';
+import { type CallOptions, type LumeshOptions, Transport } from './transport.js';
 import { type JobHandler, Worker, type WorkOptions } from './worker.js';
 
 type Supplied = 'channel' | 'channels' | 'data' | 'base64' | 'idempotencyKey';
 export type PublishOptions = Omit<api.PublishParams, Supplied> & KeyOption & CallOptions;
 export type BroadcastOptions = Omit<api.BroadcastParams, Supplied> & KeyOption & CallOptions;
 export type BatchItem = Omit<api.PublishParams, Supplied> & KeyOption & { channel: string; data: unknown };
-export type BatchOptions = Pick<api.BatchParams, 'ordered'> & CallOptions;
 export type MessagesOptions = Pick<api.HistoryParams, 'since' | 'withTimes'> & CallOptions;
 export type CallScriptOptions = Pick<api.ScriptsCallParams, 'script'> & CallOptions;
 
@@ -34,11 +34,12 @@ export interface History extends api.HistoryResult {
 
 export class Lumesh {
   /** Reads and writes maps. */
-  readonly map: Maps = new Maps(this);
+  readonly map: Maps;
   private readonly transport: Transport;
 
   constructor(options: LumeshOptions = {}) {
     this.transport = new Transport(options);
+    this.map = new Maps(this, this.transport);
   }
 
   /** Calls any method of the API with exactly these parameters. It is retried if repeating it is harmless. */
@@ -76,7 +77,7 @@ export class Lumesh {
     // The payload is copied now, because the caller may change it while the call waits.
     const copy = JSON.parse(toJson(params));
     return broadcastInParts([...new Set(channels)], (part) =>
-      this.publishEach(part, retry, (send, pending) =>
+      sendEach(this.transport, part, retry, (send, pending) =>
         send('broadcast', JSON.stringify({ ...copy, channels: pending })),
       ),
     );
@@ -87,14 +88,9 @@ export class Lumesh {
    * `ordered`, a message is published only after the earlier ones of its channel, also if it is retried.
    */
   async batch(messages: readonly BatchItem[], options: BatchOptions = {}): Promise<api.BatchResult> {
-    const { signal, timeoutSeconds, ordered, ...others } = options;
-    checkNoOthers('batch', others);
     const publishes = messages.map(toParams);
-    const retry = { signal, timeoutSeconds, isRepeatable: publishes.every((one) => one.idempotencyKey !== undefined) };
-    const orderedField = ordered ? `,"ordered":${JSON.stringify(ordered)}` : '';
-    return this.publishEach(publishes.map(toJson), { ...retry, ordered }, (send, pending) =>
-      send('batch', `{"publishes":[${pending.join(',')}]${orderedField}}`),
-    );
+    const isRepeatable = publishes.every((one) => one.idempotencyKey !== undefined);
+    return sendBatch(this.transport, 'publishes', publishes, isRepeatable, options);
   }
 
   /** Reads a channel's retained messages. */
@@ -186,45 +182,4 @@ export class Lumesh {
   ): Promise<api.ConsumersRetryResult> {
     return this.call('consumers.retry', { ...params, channel, consumer }, { signal, timeoutSeconds });
   }
-
-  /** Sends a call that has one result for each item, and repeats it with the items that failed temporarily. */
-  private async publishEach<Result extends { channel: string; error?: api.ApiError }>(
-    items: readonly string[],
-    { ordered, ...options }: RetryOptions & Pick<BatchOptions, 'ordered'>,
-    request: (send: Send, pending: string[]) => Promise<unknown>,
-  ): Promise<{ results: Result[] }> {
-    const results: Result[] = [];
-    let pending = items.map((item, index) => ({ item, index }));
-    if (pending.length === 0) return { results };
-    /** The items that any attempt may have published. */
-    const uncertain = new Set<number>();
-    try {
-      await this.transport.retry(options, async (send) => {
-        const sent = pending.map(({ item }) => item);
-        const response = (await request(send, sent).catch((error) => {
-          if (error?.executed !== false) for (const { index } of pending) uncertain.add(index);
-          throw error;
-        })) as { results: Result[] };
-        pending.forEach(({ index }, i) => (results[index] = response.results[i]!));
-        for (const { index } of pending) if (errorOf(results[index]!)?.executed !== false) uncertain.add(index);
-        const stoppedChannels = new Set<string>();
-        pending = pending.filter(({ index }) => {
-          const { channel, error } = results[index]!;
-          const mayRetry = error?.retry && (options.isRepeatable || !uncertain.has(index));
-          if (ordered && error && !mayRetry) stoppedChannels.add(channel);
-          return mayRetry && !stoppedChannels.has(channel);
-        });
-        const errors = pending.map(({ index }) => errorOf(results[index]!)!);
-        const [slowest] = errors.sort((a, b) => (b.retryAfterSeconds ?? 0) - (a.retryAfterSeconds ?? 0));
-        if (slowest) throw new LumeshError(slowest);
-      });
-    } catch (error) {
-      // After the first response, every item has its own result or error, which the caller needs.
-      if (!(error instanceof LumeshError) || results.length === 0) throw error;
-    }
-    for (const index of uncertain) delete errorOf(results[index]!)?.executed;
-    return { results };
-  }
 }
-
-const errorOf = (result: { error?: api.ApiError }): api.ApiError | undefined => result.error;

@@ -1,8 +1,8 @@
 /** The public interface of lumesh-client. */
 
+export type { BatchOptions } from './batch.js';
 export {
   type BatchItem,
-  type BatchOptions,
   type BroadcastOptions,
   type CallScriptOptions,
   type History,
@@ -13,7 +13,16 @@ export {
 } from './client.js';
 export { LumeshError } from './error.js';
 export type * from './generated/api.js';
-export type { MapContents, MapGetOptions, MapRemoveOptions, MapSetOptions, Maps, MapWriteOptions } from './maps.js';
+export type {
+  MapBatchItem,
+  MapBatchResult,
+  MapContents,
+  MapGetOptions,
+  MapRemoveOptions,
+  MapSetOptions,
+  Maps,
+  MapWriteOptions,
+} from './maps.js';
 export type { Payload } from './payload.js';
 export { signSubscriptionToken, signToken, type TokenOptions } from './tokens.js';
 export type { CallOptions, LumeshOptions } from './transport.js';

@@ -1,12 +1,21 @@
 /** Implements the methods that methods/maps.ts declares. The library uses the same handlers. */
 import { formatPosition } from '../../core/history/log/position.js';
-import type { MapEntry, MapFailure, MapState, MapWrite } from '../../core/message/map.js';
+import type {
+  KeyedMapWrite,
+  MapEntry,
+  MapFailure,
+  MapSet,
+  MapState,
+  MapWrite,
+  MapWriteFailure,
+  MapWriteOutcome,
+} from '../../core/message/map.js';
 import { convertOnce } from '../../core/util/shared-value.js';
 import { type ErrorName, MeshError, notExecuted } from '../../errors.js';
 import type { Backplane } from '../backplane.js';
 import type { MAP_METHODS } from '../methods/maps.js';
 import { decodePayload, encodeTypedPayload, metadataOf } from '../methods/payload.js';
-import type { Handler, Handlers, ResultOf } from '../methods/table.js';
+import type { Handler, Handlers, ParamsOf, ResultOf } from '../methods/table.js';
 
 const ERROR_NAMES: Readonly<Record<MapFailure['reason'], ErrorName>> = {
   not_a_map: 'invalid_argument',
@@ -19,37 +28,48 @@ const ERROR_NAMES: Readonly<Record<MapFailure['reason'], ErrorName>> = {
 export const mapError = ({ reason, problem }: MapFailure): MeshError =>
   new MeshError(ERROR_NAMES[reason], problem, reason === 'unavailable' ? 1 : undefined);
 
+export const writeError = (failure: MapWriteFailure): MeshError =>
+  failure.kind === 'refused' ? notExecuted(mapError(failure)) : mapError(failure);
+
+export function writeResultOf({ suppressed, position }: MapWriteOutcome & { ok: true }): ResultOf<'map.set'> {
+  const duplicate = suppressed === 'duplicate';
+  const reason = duplicate ? null : suppressed;
+  return { applied: reason === null, ...(reason && { reason }), duplicate, position: formatPosition(position) };
+}
+
+export function setOf(params: ParamsOf<'map.set'>): MapSet {
+  const { key, only, version, versionEpoch, ifUnchangedSince, idempotencyKey } = params;
+  const { data, binary } = decodePayload(params);
+  return {
+    op: 'set',
+    key,
+    data,
+    binary,
+    metadata: metadataOf(params),
+    only,
+    version: version === undefined ? undefined : BigInt(version),
+    versionEpoch,
+    ifUnchangedSince,
+    idempotencyKey,
+  };
+}
+
+export function removeOf({ key, ifUnchangedSince, idempotencyKey }: ParamsOf<'map.remove'>): KeyedMapWrite {
+  return { op: 'remove', key, ifUnchangedSince, idempotencyKey };
+}
+
 export function mapHandlers(backplane: Pick<Backplane, 'maps'>): Handlers<keyof typeof MAP_METHODS> {
   const writing =
     <Params extends { readonly channel: string }>(
       writeOf: (params: Params) => MapWrite,
     ): Handler<Params, ResultOf<'map.set'>> =>
     (params, done, fail) =>
-      backplane.maps.write(params.channel, writeOf(params), (outcome) => {
-        if (!outcome.ok) return fail(outcome.kind === 'refused' ? notExecuted(mapError(outcome)) : mapError(outcome));
-        const duplicate = outcome.suppressed === 'duplicate';
-        const reason = duplicate ? null : outcome.suppressed;
-        const position = formatPosition(outcome.position);
-        done({ applied: reason === null, ...(reason && { reason }), duplicate, position });
-      });
+      backplane.maps.write(params.channel, writeOf(params), (outcome) =>
+        outcome.ok ? done(writeResultOf(outcome)) : fail(writeError(outcome)),
+      );
   return {
-    'map.set': writing(({ key, only, version, versionEpoch, ifUnchangedSince, idempotencyKey, ...payload }) => ({
-      op: 'set',
-      key,
-      ...decodePayload(payload),
-      metadata: metadataOf(payload),
-      only,
-      version: version === undefined ? undefined : BigInt(version),
-      versionEpoch,
-      ifUnchangedSince,
-      idempotencyKey,
-    })),
-    'map.remove': writing(({ key, ifUnchangedSince, idempotencyKey }) => ({
-      op: 'remove',
-      key,
-      ifUnchangedSince,
-      idempotencyKey,
-    })),
+    'map.set': writing(setOf),
+    'map.remove': writing(removeOf),
     'map.clear': writing(({ idempotencyKey }) => ({ op: 'clear', idempotencyKey })),
     'map.compact': ({ channel }, done, fail) =>
       backplane.maps.compact(channel, (failure) => (failure === null ? done({}) : fail(mapError(failure)))),

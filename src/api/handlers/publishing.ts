@@ -1,15 +1,17 @@
 /** Implements the methods that methods/publishing.ts declares. */
 
+import { validateWrite } from '../../core/mesh/mesh-maps.js';
 import type { Outgoing } from '../../core/mesh/publish.js';
 import type { TraceStep } from '../../core/message/message.js';
 import { NO_COUNTS } from '../../core/message/outcome.js';
 import { MAX_RECORDED_CHANNELS } from '../../core/monitoring/publish-observer.js';
-import { MeshError } from '../../errors.js';
+import { MeshError, notExecuted } from '../../errors.js';
 import type { Backplane } from '../backplane.js';
 import { withCurrentNames } from '../former-names.js';
+import { ParameterError } from '../methods/parse.js';
 import { decodePayload, metadataOf } from '../methods/payload.js';
 import type { PUBLISH_METHODS } from '../methods/publishing.js';
-import type { Handlers, ParamsOf, ResultOf } from '../methods/table.js';
+import type { Handlers, ParamsOf } from '../methods/table.js';
 import {
   channelResultOf,
   type Published,
@@ -20,9 +22,14 @@ import {
   tracedBackplane,
   validateAndPublish,
 } from '../publisher.js';
-import { publishOrderedBatch } from './ordered-batch.js';
-
-type Results = ResultOf<'batch'>;
+import {
+  channelWriteOf,
+  type MapResults,
+  type PublishResults,
+  publishOrdered,
+  writeMaps,
+  writeMapsOrdered,
+} from './batch.js';
 
 /** Version 1 sets `stopsAtRefusal`, because its error reports how many channels were published to. */
 type BroadcastParams = ParamsOf<'broadcast'> & { readonly stopsAtRefusal?: true };
@@ -41,12 +48,28 @@ export function publishHandlers(backplane: Backplane): Handlers<keyof typeof PUB
       const channels = [...new Set(params.channels)];
       const options = channels.length > MAX_RECORDED_CHANNELS ? { ...params, isBulk: true } : params;
       const all = channels.map((channel) => [{ channel, data, binary }, options] as const);
-      publishAll(tracedBackplane(backplane, context), all, done, params.stopsAtRefusal && fail);
+      publishAll(
+        tracedBackplane(backplane, context),
+        all,
+        (results) => done({ results }),
+        params.stopsAtRefusal && fail,
+      );
     },
-    batch({ publishes, ordered }, done, _fail, context) {
-      if (ordered) return publishOrderedBatch(tracedBackplane(backplane, context), publishes, done);
-      const all = publishes.map((one) => [{ channel: one.channel, ...decodePayload(one) }, one] as const);
-      publishAll(tracedBackplane(backplane, context), all, done);
+    batch({ publishes, mapWrites, ordered = false }, done, fail, context) {
+      const target = tracedBackplane(backplane, context);
+      if (mapWrites === undefined) return publishBatch(target, publishes, ordered, (results) => done({ results }));
+      const writes = mapWrites.map(channelWriteOf);
+      for (const [i, { write }] of writes.entries()) {
+        const problem = validateWrite(write);
+        if (problem !== null) return fail(notExecuted(new ParameterError(`mapWrites.${i}.${write.op}`, problem)));
+      }
+      const parts: { results?: PublishResults; mapResults?: MapResults } = {};
+      const add = (part: typeof parts): void => {
+        const { results, mapResults } = Object.assign(parts, part);
+        if (results && mapResults) done({ results, mapResults });
+      };
+      publishBatch(target, publishes, ordered, (results) => add({ results }));
+      (ordered ? writeMapsOrdered : writeMaps)(backplane, writes, (mapResults) => add({ mapResults }));
     },
     'routes.test'({ channel, data, asString }, done, fail, context) {
       const steps: TraceStep[] = [];
@@ -62,20 +85,32 @@ export function publishHandlers(backplane: Backplane): Handlers<keyof typeof PUB
   };
 }
 
+function publishBatch(
+  backplane: Backplane,
+  publishes: ParamsOf<'batch'>['publishes'],
+  ordered: boolean,
+  done: (results: PublishResults) => void,
+): void {
+  if (publishes === undefined) return done([]);
+  if (ordered) return publishOrdered(backplane, publishes, done);
+  const all = publishes.map((one) => [{ channel: one.channel, ...decodePayload(one) }, one] as const);
+  publishAll(backplane, all, done);
+}
+
 /** Publishes the messages in order. If `stop` is given, it receives the first refusal and the rest are not published. */
 function publishAll(
   backplane: Backplane,
   all: readonly (readonly [Outgoing, PublisherOptions])[],
-  done: (results: Results) => void,
+  done: (results: PublishResults) => void,
   stop?: (error: MeshError) => void,
 ): void {
-  const results: Results['results'][number][] = new Array(all.length);
+  const results: PublishResults[number][] = new Array(all.length);
   let pending = all.length;
   for (let index = 0; index < all.length; index++) {
     const [message, options] = all[index];
     const published: Published = (error, result) => {
       results[index] = channelResultOf(message.channel, error, result);
-      if (--pending === 0) done({ results });
+      if (--pending === 0) done(results);
     };
     const refused = validateAndPublish(backplane, message, options, published);
     if (refused === null) continue;

@@ -5,7 +5,7 @@ import { validateMapCondition } from '../../core/history/log/condition.js';
 import { validateMapKey } from '../../core/message/map.js';
 import { PUBLISHERS, READERS } from '../auth/authenticator.js';
 import { excerpt } from '../json.js';
-import { all, given, none, refusing } from './combinations.js';
+import { all, given, none, notExactlyOne, refusing } from './combinations.js';
 import { count, countByNode, EXAMPLE_POSITION, flag, method, nextCursor, noResult, text } from './declaration.js';
 import {
   channelName,
@@ -48,6 +48,52 @@ function validateVersion(value: unknown): string | null {
     : `expected an integer from 1 to 2^53 - 1, or a decimal string below 2^64, not ${excerpt(value)}`;
 }
 
+const setParams = z
+  .strictObject(
+    {
+      channel: channelName,
+      key,
+      ...payloadParams,
+      asString,
+      only: z
+        .enum(['new', 'exists'], expected('"new" or "exists"'))
+        .optional()
+        .describe('Writes only if the key is new, or only if it exists.'),
+      version: checked<number | string>(validateVersion, {
+        anyOf: [
+          { type: 'integer', minimum: 1, maximum: Number.MAX_SAFE_INTEGER },
+          { type: 'string', pattern: '^[1-9][0-9]{0,19}$' },
+        ],
+        description: "Writes only if this is higher than the key's version. Pass a string if it is 2^53 or more.",
+      }).optional(),
+      versionEpoch: checked<string>((value) => validateMapKey(value, 'a version epoch'), {
+        ...KEY,
+        description: "If this differs from the epoch of the key's version, any `version` is accepted.",
+      }).optional(),
+      ifUnchangedSince,
+      idempotencyKey,
+    },
+    expected('an object'),
+  )
+  .check(onePayload)
+  .meta({ title: 'MapSetParams', ...refusing(...NOT_ONE_PAYLOAD, all(given('versionEpoch'), none(given('version')))) });
+
+const removeParams = z
+  .strictObject({ channel: channelName, key, ifUnchangedSince, idempotencyKey }, expected('an object'))
+  .meta({ title: 'MapRemoveParams' });
+
+/** An item of a batch. */
+export const mapWrite = z
+  .strictObject(
+    {
+      set: setParams.optional().describe('The parameters of [map.set](#mapset).'),
+      remove: removeParams.optional().describe('The parameters of [map.remove](#mapremove), instead of `set`.'),
+    },
+    expected('an object'),
+  )
+  .refine(({ set, remove }) => (set === undefined) !== (remove === undefined), 'expected either "set" or "remove"')
+  .meta({ title: 'MapWrite', ...refusing(notExactlyOne(given('set'), given('remove'))) });
+
 const entry = z
   .object({
     key: text('The key.'),
@@ -60,20 +106,20 @@ const entry = z
 const channels = ({ channel }: { readonly channel: string }): string[] => [channel];
 const NOT_A_MAP = 'The channel is not a map.';
 
+export const mapWriteResult = z.object({
+  applied: flag('False if the write changed nothing, which is not an error.'),
+  reason: text('Why the write changed nothing: `key_exists`, `key_not_found`, `key_changed` or `version`.').optional(),
+  duplicate: flag('True if an earlier call with this idempotency key has applied the write.'),
+  position: text('The position of the change, or that of the map if nothing changed.'),
+});
+
 const writing = {
   roles: PUBLISHERS,
   allowsScripts: true,
   kind: 'write',
   effect: 'publish',
   channels,
-  result: z.object({
-    applied: flag('False if the write changed nothing, which is not an error.'),
-    reason: text(
-      'Why the write changed nothing: `key_exists`, `key_not_found`, `key_changed` or `version`.',
-    ).optional(),
-    duplicate: flag('True if an earlier call with this idempotency key has applied the write.'),
-    position: text('The position of the change, or that of the map if nothing changed.'),
-  }),
+  result: mapWriteResult,
   errors: {
     invalid_argument: NOT_A_MAP,
     not_ready: 'The write was not confirmed, and may still take effect. Retry with the same `idempotencyKey`.',
@@ -86,32 +132,7 @@ export const MAP_METHODS = {
     ...writing,
     summary: 'Sets the value of a key in a [map](../maps.md).',
     audit: false,
-    params: z
-      .strictObject({
-        channel: channelName,
-        key,
-        ...payloadParams,
-        asString,
-        only: z
-          .enum(['new', 'exists'], expected('"new" or "exists"'))
-          .optional()
-          .describe('Writes only if the key is new, or only if it exists.'),
-        version: checked<number | string>(validateVersion, {
-          anyOf: [
-            { type: 'integer', minimum: 1, maximum: Number.MAX_SAFE_INTEGER },
-            { type: 'string', pattern: '^[1-9][0-9]{0,19}$' },
-          ],
-          description: "Writes only if this is higher than the key's version. Pass a string if it is 2^53 or more.",
-        }).optional(),
-        versionEpoch: checked<string>((value) => validateMapKey(value, 'a version epoch'), {
-          ...KEY,
-          description: "If this differs from the epoch of the key's version, any `version` is accepted.",
-        }).optional(),
-        ifUnchangedSince,
-        idempotencyKey,
-      })
-      .check(onePayload)
-      .meta(refusing(...NOT_ONE_PAYLOAD, all(given('versionEpoch'), none(given('version'))))),
+    params: setParams,
     keepSource: withTypedData,
     errors: { ...writing.errors, map_full: 'The write would exceed a [limit of the map](limits.md#maps).' },
     example: { params: { channel: 'orders:1001', key: '17', data: { status: 'shipped' } as never }, result: applied },
@@ -120,7 +141,7 @@ export const MAP_METHODS = {
     ...writing,
     summary: 'Removes a key from a map.',
     audit: false,
-    params: z.strictObject({ channel: channelName, key, ifUnchangedSince, idempotencyKey }),
+    params: removeParams,
     example: { params: { channel: 'orders:1001', key: '17' }, result: applied },
   }),
   'map.clear': method({

@@ -45,12 +45,15 @@ export function withoutNulls(params: Fields): Fields {
   return Object.fromEntries(Object.entries(params).filter(([, value]) => isPresent(value)));
 }
 
+const required = (schema: z.ZodType): z.ZodType =>
+  schema.type === 'optional' ? (schema as z.ZodOptional<z.ZodType>).unwrap() : schema;
+
 function unknownField(params: z.ZodObject, path: readonly PropertyKey[], name: string): ParameterError {
   const owner = path.reduce<z.ZodType>(
     (schema, key) =>
       typeof key === 'number'
         ? (schema as z.ZodArray<z.ZodType>).element
-        : (schema as z.ZodObject).shape[key as string],
+        : required((schema as z.ZodObject).shape[key as string]),
     params,
   );
   const known = Object.keys((owner as z.ZodObject).shape);

@@ -12,6 +12,7 @@ import { isObject } from '../json.js';
 import { all, equals, given, none, refusing } from './combinations.js';
 import { count, EXAMPLE_POSITION, type Fields, flag, type Infer, method, number, text, texts } from './declaration.js';
 import { apiError } from './error.js';
+import { mapWrite, mapWriteResult } from './maps.js';
 import {
   channelName,
   channelNames,
@@ -107,6 +108,37 @@ function parseTextBatch({
   return parsed.every((item) => item !== null) ? { publishes: parsed, ordered } : null;
 }
 
+const itemsOf = <Item extends z.ZodType>(item: Item, name: string): z.ZodOptional<z.ZodArray<Item>> =>
+  z
+    .array(item, expected(`a list of 1 to ${MAX_NAMES_PER_CALL} ${name}`))
+    .min(1)
+    .max(MAX_NAMES_PER_CALL)
+    .optional();
+
+type KeepSource = (params: Fields, source: () => string) => Fields;
+
+/** Applies `keepSource` to each item of a list parameter. */
+function withItemSources(params: Fields, name: string, source: () => string, keepSource: KeepSource): Fields {
+  const items = params[name];
+  if (!Array.isArray(items)) return params;
+  // Validating the items of an oversized list would only waste time.
+  if (items.length > MAX_NAMES_PER_CALL) return { ...params, [name]: items.slice(0, MAX_NAMES_PER_CALL + 1) };
+  let sources: string[] | undefined;
+  const sourceOf = (i: number): string => {
+    sources ??= itemTexts(memberText(source(), [name]));
+    return sources[i];
+  };
+  const prepare = (item: unknown, i: number): unknown =>
+    isObject(item) ? withoutNulls(keepSource(item, () => sourceOf(i))) : item;
+  return { ...params, [name]: items.map(prepare) };
+}
+
+function withTypedWrite(write: Fields, source: () => string): Fields {
+  const { set, remove } = write;
+  if (isObject(set)) return { ...write, set: withoutNulls(withTypedData(set, () => memberText(source(), ['set']))) };
+  return isObject(remove) ? { ...write, remove: withoutNulls(remove) } : write;
+}
+
 const receipt = z.object({
   delivered: count(
     'Number of subscribers whose connection accepted the message. It is a lower bound if `unconfirmed` is not empty.',
@@ -121,14 +153,10 @@ const receipt = z.object({
 export type Receipt = Infer<typeof receipt>;
 
 const channel = text('The channel name.');
+const failure = z.object({ channel, error: apiError }).meta({ title: 'PublishFailure' });
 const results = z.object({
   results: z
-    .array(
-      z.union([
-        z.object({ channel, ...receipt.shape }).meta({ title: 'PublishSuccess' }),
-        z.object({ channel, error: apiError }).meta({ title: 'PublishFailure' }),
-      ]),
-    )
+    .array(z.union([z.object({ channel, ...receipt.shape }).meta({ title: 'PublishSuccess' }), failure]))
     .describe(
       'In the order of the request. Each item has either `error` or the fields of a [publish](#publish) result.',
     ),
@@ -203,39 +231,40 @@ export const PUBLISH_METHODS = {
   }),
   batch: method({
     ...common,
-    summary: 'Publishes several messages, and returns a result or an error for each.',
+    summary: 'Publishes several messages or writes several keys of maps, and returns a result or an error for each.',
     details:
-      'A batch is not atomic: one publish can fail while the others succeed. Messages to the same channel keep their order, but a retry of a failed one follows the later ones, unless you set `ordered`. If a parameter is invalid, nothing is published.',
-    extraRoles: ({ publishes }) => (publishes.some(({ erases }) => erases) ? ERASERS : null),
-    channels: ({ publishes }) => publishes.map(({ channel }) => channel),
+      'A batch is not atomic: one item can fail while the others succeed. The items of one channel keep their order, but a retry of a failed one follows the later ones, unless you set `ordered`. If a parameter is invalid, nothing is published or written.',
+    extraRoles: ({ publishes }) => (publishes?.some(({ erases }) => erases) ? ERASERS : null),
+    channels: ({ publishes = [], mapWrites = [] }) => [
+      ...publishes.map(({ channel }) => channel),
+      ...mapWrites.map(({ set, remove }) => (set ?? remove)!.channel),
+    ],
     audit: false,
-    params: z.strictObject({
-      publishes: z
-        .array(publication, expected(`a list of 1 to ${MAX_NAMES_PER_CALL} publishes`))
-        .min(1)
-        .max(MAX_NAMES_PER_CALL)
-        .describe('Each item has the parameters of [publish](#publish).'),
-      ordered: option
-        .optional()
-        .describe('If true, a failed message [stops the later ones](../history.md#ordered-batches) of its channel.'),
-    }),
-    keepSource(params, source) {
-      const { publishes } = params;
-      if (!Array.isArray(publishes)) return params;
-      // Validating the items of an oversized list would only waste time.
-      if (publishes.length > MAX_NAMES_PER_CALL)
-        return { ...params, publishes: publishes.slice(0, MAX_NAMES_PER_CALL + 1) };
-      let sources: string[] | undefined;
-      const sourceOf = (i: number): string => {
-        sources ??= itemTexts(memberText(source(), ['publishes']));
-        return sources[i];
-      };
-      const prepare = (item: unknown, i: number) =>
-        isObject(item) ? withoutNulls(withTypedData(item, () => sourceOf(i))) : item;
-      return { ...params, publishes: publishes.map(prepare) };
-    },
+    params: z
+      .strictObject({
+        publishes: itemsOf(publication, 'publishes').describe(
+          'Each item has the parameters of [publish](#publish). Required unless you pass `mapWrites`.',
+        ),
+        mapWrites: itemsOf(mapWrite, 'map writes').describe(
+          'Each item has either `set` with the parameters of [map.set](#mapset), or `remove` with those of [map.remove](#mapremove).',
+        ),
+        ordered: option
+          .optional()
+          .describe('If true, a failed item [stops the later ones](../history.md#ordered-batches) of its channel.'),
+      })
+      .refine(({ publishes, mapWrites }) => (publishes ?? mapWrites) !== undefined, { path: ['publishes'] })
+      .meta(refusing(none(given('publishes'), given('mapWrites')))),
+    keepSource: (params, source) =>
+      withItemSources(withItemSources(params, 'publishes', source, withTypedData), 'mapWrites', source, withTypedWrite),
     parseQuickly: parseTextBatch,
-    result: results,
+    result: results.extend({
+      mapResults: z
+        .array(z.union([z.object({ channel, ...mapWriteResult.shape }).meta({ title: 'MapWriteSuccess' }), failure]))
+        .optional()
+        .describe(
+          'Present with `mapWrites`, and in their order. Each item has either `error` or the fields of a [map.set](#mapset) result.',
+        ),
+    }),
     example: {
       params: { publishes: [{ channel: 'orders.17', data: 'shipped', idempotencyKey: 'order-17' }] },
       result: { results: [{ channel: 'orders.17', ...delivered, position: EXAMPLE_POSITION }] },

@@ -1,6 +1,6 @@
 /** The types of maps. A map is a channel that keeps the latest value of each key. See docs/internals/maps.md. */
 import { utf8Length } from '../channels/channel-name.js';
-import type { Position } from './message.js';
+import type { Position, PublishOptions } from './message.js';
 import type { WriterMetadata } from './metadata.js';
 
 /** The `map` part of a history rule. */
@@ -28,6 +28,8 @@ interface KeyWrite {
   /** Stores nothing, because a later write has superseded this one, but records the idempotency key with this position. */
   readonly supersededAt?: Position;
   readonly idempotencyKey?: string;
+  /** Set in an ordered batch. The map is full if the write would exceed one of its limits. */
+  readonly sending?: Pick<PublishOptions, 'cancellation' | 'haltsIfFull'>;
 }
 
 export interface MapSet extends KeyWrite {
@@ -42,10 +44,15 @@ export interface MapSet extends KeyWrite {
   readonly versionEpoch?: string;
 }
 
-export type MapWrite =
-  | MapSet
-  | (KeyWrite & { readonly op: 'remove' })
-  | { readonly op: 'clear'; readonly idempotencyKey?: string };
+export type KeyedMapWrite = MapSet | (KeyWrite & { readonly op: 'remove' });
+export type MapWrite = KeyedMapWrite | { readonly op: 'clear'; readonly idempotencyKey?: string };
+
+type Conditions = { readonly [Name in 'only' | 'version' | 'ifUnchangedSince' | 'ifContains']?: unknown };
+
+/** Returns true if the current value of its key can suppress the write. */
+export const mayBeSuppressed = (op: KeyedMapWrite['op'], conditions: Conditions): boolean =>
+  op === 'remove' ||
+  (conditions.only ?? conditions.version ?? conditions.ifUnchangedSince ?? conditions.ifContains) != null;
 
 const SUPPRESSIONS = ['key_exists', 'key_not_found', 'key_changed', 'version'] as const;
 /** Why a write changed nothing. `duplicate` means that an earlier write had the same idempotency key. */
@@ -67,7 +74,7 @@ export interface SuppressedWrite {
 export const isSuppression = (outcome: string): outcome is SuppressedWrite['verdict'] =>
   SUPPRESSIONS.some((verdict) => verdict === outcome);
 
-export const isMapLimit = (verdict: MapVerdict): verdict is MapLimit => LIMITS.includes(verdict as MapLimit);
+export const isMapLimit = (verdict: string): verdict is MapLimit => LIMITS.includes(verdict as MapLimit);
 
 export interface MapFailure {
   readonly ok: false;

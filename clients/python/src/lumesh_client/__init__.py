@@ -4,6 +4,7 @@ from . import api
 from ._client import AsyncLumesh, Lumesh
 from ._error import LumeshError
 from ._job import Job, WorkOptions
+from ._maps import MapRemove, MapSet
 from ._publish import Message
 from ._tokens import sign_subscription_token, sign_token
 from ._webhooks import JobEvent, OccupancyEvent, PresenceEvent, Webhook, verify_webhook
@@ -14,6 +15,8 @@ __all__ = [
     "JobEvent",
     "Lumesh",
     "LumeshError",
+    "MapRemove",
+    "MapSet",
     "Message",
     "OccupancyEvent",
     "PresenceEvent",

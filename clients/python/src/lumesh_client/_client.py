@@ -78,7 +78,7 @@ class Lumesh(_Client):
     @property
     def map(self) -> Maps:
         """Reads and writes maps."""
-        return Maps(self)
+        return Maps(self, lambda call, timeout: Attempts(self._cluster, call, timeout).run(self._pools))
 
     def __enter__(self) -> "Lumesh":
         return self
@@ -244,7 +244,9 @@ class AsyncLumesh(_Client):
     @property
     def map(self) -> AsyncMaps:
         """Reads and writes maps."""
-        return AsyncMaps(self)
+        return AsyncMaps(
+            self, lambda call, timeout: Attempts(self._cluster, call, timeout).run_async(self._async_pools)
+        )
 
     async def __aenter__(self) -> "AsyncLumesh":
         return self

@@ -62,6 +62,7 @@ class ListCall(Call[ListResultT]):
 
     def __init__(self, params: Any, field: str, is_repeatable: bool, is_ordered: bool = False) -> None:
         super().__init__(params)
+        self._results_field = "map_results" if field == "map_writes" else "results"
         self.is_repeatable = is_repeatable
         self._is_ordered = is_ordered
         self._field = field
@@ -72,11 +73,11 @@ class ListCall(Call[ListResultT]):
         """The items that any attempt may have published."""
 
     def accept(self, result: ListResultT) -> ListResultT:
-        if len(result.results) != len(self._pending):
+        if len(self._results_of(result)) != len(self._pending):
             raise LumeshError("invalid_response", "the response does not have one result for each message")
         merged = self._merged = self._merged or result
-        results: list[Any] = merged.results
-        for index, one in zip(self._pending, list[Any](result.results), strict=True):
+        results = self._results_of(merged)
+        for index, one in zip(self._pending, list(self._results_of(result)), strict=True):
             results[index] = one
             if (failure := _error_of(one)) and failure.executed is not False:
                 self._uncertain.add(index)
@@ -87,6 +88,9 @@ class ListCall(Call[ListResultT]):
         self.params = dataclasses.replace(self._original, **{self._field: [items[index] for index in self._pending]})
         errors = (results[index].error for index in self._pending)
         raise to_exception(max(errors, key=lambda error: error.retry_after_seconds or 0))
+
+    def _results_of(self, result: ListResultT) -> list[Any]:
+        return getattr(result, self._results_field) or []
 
     def _to_retry(self, results: list[Any]) -> list[int]:
         """In an ordered batch, a failure that cannot be retried also stops the later messages of its channel."""
@@ -113,7 +117,7 @@ class ListCall(Call[ListResultT]):
         return self._finish(self._merged)
 
     def _finish(self, merged: ListResultT) -> ListResultT:
-        results: list[Any] = merged.results
+        results = self._results_of(merged)
         for index in self._uncertain:
             if error := _error_of(results[index]):
                 results[index] = dataclasses.replace(results[index], error=dataclasses.replace(error, executed=None))

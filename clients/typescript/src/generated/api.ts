@@ -96,15 +96,95 @@ export interface BroadcastParams {
   wait?: boolean | undefined;
 }
 
+export interface MapWriteSuccess {
+  /** The channel name. */
+  channel: string;
+  /** False if the write changed nothing, which is not an error. */
+  applied: boolean;
+  /** Why the write changed nothing: `key_exists`, `key_not_found`, `key_changed` or `version`. */
+  reason?: string | undefined;
+  /** True if an earlier call with this idempotency key has applied the write. */
+  duplicate: boolean;
+  /** The position of the change, or that of the map if nothing changed. */
+  position: string;
+}
+
 export interface BatchResult {
   /** In the order of the request. Each item has either `error` or the fields of a publish result. */
   results: Array<PublishSuccess | PublishFailure>;
+  /** Present with `mapWrites`, and in their order. Each item has either `error` or the fields of a map.set result. */
+  mapResults?: Array<MapWriteSuccess | PublishFailure> | undefined;
+}
+
+export interface MapSetResult {
+  /** False if the write changed nothing, which is not an error. */
+  applied: boolean;
+  /** Why the write changed nothing: `key_exists`, `key_not_found`, `key_changed` or `version`. */
+  reason?: string | undefined;
+  /** True if an earlier call with this idempotency key has applied the write. */
+  duplicate: boolean;
+  /** The position of the change, or that of the map if nothing changed. */
+  position: string;
+}
+
+export interface MapSetParams {
+  /** The channel name. */
+  channel: string;
+  /** The key. */
+  key: string;
+  /** The message. Subscribers receive a string as its text, and any other JSON value exactly as written. */
+  data?: unknown | undefined;
+  /** A binary message, instead of `data`. */
+  base64?: string | undefined;
+  /** Whether Centrifugo's JSON clients receive the text as a string. The default is true if `data` is a string. Set it to false for JSON that you have serialized yourself. */
+  asString?: boolean | undefined;
+  /** Writes only if the key is new, or only if it exists. */
+  only?: "new" | "exists" | undefined;
+  /** Writes only if this is higher than the key's version. Pass a string if it is 2^53 or more. */
+  version?: number | string | undefined;
+  /** If this differs from the epoch of the key's version, any `version` is accepted. */
+  versionEpoch?: string | undefined;
+  /** Writes only if the key exists and has not been written after this `position`, which a read or a write returned. */
+  ifUnchangedSince?: string | undefined;
+  /** Makes retries safe. A write is not applied again if you repeat this within `idempotency.windowSeconds`. */
+  idempotencyKey?: string | undefined;
+}
+
+export interface MapRemoveResult {
+  /** False if the write changed nothing, which is not an error. */
+  applied: boolean;
+  /** Why the write changed nothing: `key_exists`, `key_not_found`, `key_changed` or `version`. */
+  reason?: string | undefined;
+  /** True if an earlier call with this idempotency key has applied the write. */
+  duplicate: boolean;
+  /** The position of the change, or that of the map if nothing changed. */
+  position: string;
+}
+
+export interface MapRemoveParams {
+  /** The channel name. */
+  channel: string;
+  /** The key. */
+  key: string;
+  /** Writes only if the key exists and has not been written after this `position`, which a read or a write returned. */
+  ifUnchangedSince?: string | undefined;
+  /** Makes retries safe. A write is not applied again if you repeat this within `idempotency.windowSeconds`. */
+  idempotencyKey?: string | undefined;
+}
+
+export interface MapWrite {
+  /** The parameters of map.set. */
+  set?: MapSetParams | undefined;
+  /** The parameters of map.remove, instead of `set`. */
+  remove?: MapRemoveParams | undefined;
 }
 
 export interface BatchParams {
-  /** Each item has the parameters of publish. */
-  publishes: Array<PublishParams>;
-  /** If true, a failed message stops the later ones of its channel. */
+  /** Each item has the parameters of publish. Required unless you pass `mapWrites`. */
+  publishes?: Array<PublishParams> | undefined;
+  /** Each item has either `set` with the parameters of map.set, or `remove` with those of map.remove. */
+  mapWrites?: Array<MapWrite> | undefined;
+  /** If true, a failed item stops the later ones of its channel. */
   ordered?: boolean | undefined;
 }
 
@@ -255,62 +335,6 @@ export interface PresenceParams {
   channel: string;
   /** Maximum number of members. 0 returns only the counts. */
   limit?: number | undefined;
-}
-
-export interface MapSetResult {
-  /** False if the write changed nothing, which is not an error. */
-  applied: boolean;
-  /** Why the write changed nothing: `key_exists`, `key_not_found`, `key_changed` or `version`. */
-  reason?: string | undefined;
-  /** True if an earlier call with this idempotency key has applied the write. */
-  duplicate: boolean;
-  /** The position of the change, or that of the map if nothing changed. */
-  position: string;
-}
-
-export interface MapSetParams {
-  /** The channel name. */
-  channel: string;
-  /** The key. */
-  key: string;
-  /** The message. Subscribers receive a string as its text, and any other JSON value exactly as written. */
-  data?: unknown | undefined;
-  /** A binary message, instead of `data`. */
-  base64?: string | undefined;
-  /** Whether Centrifugo's JSON clients receive the text as a string. The default is true if `data` is a string. Set it to false for JSON that you have serialized yourself. */
-  asString?: boolean | undefined;
-  /** Writes only if the key is new, or only if it exists. */
-  only?: "new" | "exists" | undefined;
-  /** Writes only if this is higher than the key's version. Pass a string if it is 2^53 or more. */
-  version?: number | string | undefined;
-  /** If this differs from the epoch of the key's version, any `version` is accepted. */
-  versionEpoch?: string | undefined;
-  /** Writes only if the key exists and has not been written after this `position`, which a read or a write returned. */
-  ifUnchangedSince?: string | undefined;
-  /** Makes retries safe. A write is not applied again if you repeat this within `idempotency.windowSeconds`. */
-  idempotencyKey?: string | undefined;
-}
-
-export interface MapRemoveResult {
-  /** False if the write changed nothing, which is not an error. */
-  applied: boolean;
-  /** Why the write changed nothing: `key_exists`, `key_not_found`, `key_changed` or `version`. */
-  reason?: string | undefined;
-  /** True if an earlier call with this idempotency key has applied the write. */
-  duplicate: boolean;
-  /** The position of the change, or that of the map if nothing changed. */
-  position: string;
-}
-
-export interface MapRemoveParams {
-  /** The channel name. */
-  channel: string;
-  /** The key. */
-  key: string;
-  /** Writes only if the key exists and has not been written after this `position`, which a read or a write returned. */
-  ifUnchangedSince?: string | undefined;
-  /** Makes retries safe. A write is not applied again if you repeat this within `idempotency.windowSeconds`. */
-  idempotencyKey?: string | undefined;
 }
 
 export interface MapClearResult {
@@ -1885,7 +1909,7 @@ export interface Methods {
   "publish": { params: PublishParams; result: PublishResult };
   /** Publishes the same message to several channels. */
   "broadcast": { params: BroadcastParams; result: BroadcastResult };
-  /** Publishes several messages, and returns a result or an error for each. */
+  /** Publishes several messages or writes several keys of maps, and returns a result or an error for each. */
   "batch": { params: BatchParams; result: BatchResult };
   /** Publishes a test message and reports each step of its route through the cluster. */
   "routes.test": { params: RoutesTestParams; result: RoutesTestResult };

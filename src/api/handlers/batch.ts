@@ -1,0 +1,95 @@
+/** The map writes of `batch`, and its publishes if it is ordered. Each channel succeeds or fails independently of the others. */
+import { type OrderedMapTarget, writeMapInOrder } from '../../core/mesh/ordered-map-writes.js';
+import { type OrderedTarget, publishInOrder } from '../../core/mesh/ordered-publishes.js';
+import type { KeyedMapWrite, MapWriteOutcome } from '../../core/message/map.js';
+import { describeError } from '../methods/error.js';
+import { decodePayload } from '../methods/payload.js';
+import type { ParamsOf, ResultOf } from '../methods/table.js';
+import { channelResultOf, coreOptions, report } from '../publisher.js';
+import { removeOf, setOf, writeError, writeResultOf } from './maps.js';
+
+type Params = Required<ParamsOf<'batch'>>;
+export type PublishResults = ResultOf<'batch'>['results'];
+export type MapResults = NonNullable<ResultOf<'batch'>['mapResults']>;
+
+export interface ChannelWrite {
+  readonly channel: string;
+  readonly write: KeyedMapWrite;
+}
+
+export const channelWriteOf = ({ set, remove }: Params['mapWrites'][number]): ChannelWrite =>
+  set ? { channel: set.channel, write: setOf(set) } : { channel: remove!.channel, write: removeOf(remove!) };
+
+export function publishOrdered(
+  target: OrderedTarget,
+  publishes: Params['publishes'],
+  done: (results: PublishResults) => void,
+): void {
+  forEachChannel(publishes, done, (channel, ofChannel, finish) => {
+    const messages = ofChannel.map((one) => ({
+      message: { channel, ...decodePayload(one) },
+      options: coreOptions(one),
+    }));
+    publishInOrder(target, performance, messages, (outcomes) => {
+      const results: PublishResults[number][] = [];
+      for (const outcome of outcomes)
+        report(outcome, (error, result) => results.push(channelResultOf(channel, error, result)));
+      finish(results);
+    });
+  });
+}
+
+export function writeMapsOrdered(
+  target: OrderedMapTarget,
+  all: readonly ChannelWrite[],
+  done: (results: MapResults) => void,
+): void {
+  forEachChannel(all, done, (channel, ofChannel, finish) => {
+    const writes = ofChannel.map(({ write }) => write);
+    writeMapInOrder(target, performance, channel, writes, (outcomes) =>
+      finish(outcomes.map((outcome) => mapResultOf(channel, outcome))),
+    );
+  });
+}
+
+export function writeMaps(
+  { maps }: OrderedMapTarget,
+  all: readonly ChannelWrite[],
+  done: (results: MapResults) => void,
+): void {
+  const results: MapResults[number][] = new Array(all.length);
+  let pending = all.length;
+  for (const [index, { channel, write }] of all.entries())
+    maps.write(channel, write, (outcome) => {
+      results[index] = mapResultOf(channel, outcome);
+      pending--;
+      if (pending === 0) done(results);
+    });
+}
+
+const mapResultOf = (channel: string, outcome: MapWriteOutcome): MapResults[number] =>
+  outcome.ok ? { channel, ...writeResultOf(outcome) } : { channel, error: describeError(writeError(outcome)) };
+
+/** Runs the items of each channel together, and passes all results to `done` in the order of the items. */
+function forEachChannel<Item extends { readonly channel: string }, Result>(
+  items: readonly Item[],
+  done: (results: readonly Result[]) => void,
+  run: (channel: string, items: Item[], finish: (results: readonly Result[]) => void) => void,
+): void {
+  const channels = new Map<string, number[]>();
+  for (const [index, { channel }] of items.entries()) {
+    const indexes = channels.get(channel);
+    if (indexes === undefined) channels.set(channel, [index]);
+    else indexes.push(index);
+  }
+  const results: Result[] = new Array(items.length);
+  let pending = channels.size;
+  for (const [channel, indexes] of channels) {
+    const ofChannel = indexes.map((index) => items[index]);
+    run(channel, ofChannel, (finished) => {
+      for (const [i, index] of indexes.entries()) results[index] = finished[i];
+      pending--;
+      if (pending === 0) done(results);
+    });
+  }
+}

@@ -1,0 +1,53 @@
+/**
+ * Applies the writes that an ordered batch has for one map. A suppressed write counts as a success. A map at its limit could
+ * reject one write and accept the next, so the writes have `haltsIfFull`.
+ */
+import { type KeyedMapWrite, type MapWriteOutcome, mayBeSuppressed } from '../message/map.js';
+import type { Clock } from '../ports.js';
+import type { MeshMaps } from './mesh-maps.js';
+import type { MeshRules } from './mesh-rules.js';
+import { type OrderedWrites, runInOrder } from './ordered-writes.js';
+
+export interface OrderedMapTarget {
+  readonly maps: Pick<MeshMaps, 'write' | 'ruleOf'>;
+  readonly rules: Pick<MeshRules, 'canHaltPublishes'>;
+}
+
+/** Calls `done` once, possibly synchronously, with an outcome for each write. No success follows a failure. */
+export function writeMapInOrder(
+  { maps, rules }: OrderedMapTarget,
+  clock: Pick<Clock, 'now'>,
+  channel: string,
+  writes: readonly KeyedMapWrite[],
+  done: (outcomes: MapWriteOutcome[]) => void,
+): void {
+  const halts = rules.canHaltPublishes();
+  const awaited = awaitedCounts(writes);
+  const ordered: OrderedWrites<MapWriteOutcome> = {
+    count: writes.length,
+    // An unconfirmed write must stay in the log, or a new leader could apply it again after the later ones.
+    maxInFlight: halts ? (maps.ruleOf(channel)?.changes ?? 1) : 1,
+    awaited: (index) => awaited[index],
+    start(index, cancellation, finish) {
+      const sending = { cancellation, haltsIfFull: halts && index < writes.length - 1 };
+      maps.write(channel, { ...writes[index], sending }, finish);
+    },
+    failureKind: (outcome) => (outcome.ok ? null : outcome.kind),
+    failure: ({ text }, kind) => ({ ok: false, reason: 'unavailable', problem: text, kind }),
+  };
+  runInOrder(ordered, clock, done);
+}
+
+/**
+ * A suppressed write leaves no entry in the log, so a new leader evaluates it again. The next write to its key could change
+ * that verdict, and therefore waits for it.
+ */
+function awaitedCounts(writes: readonly KeyedMapWrite[]): number[] {
+  const countsByKey = new Map<string, number>();
+  const counts: number[] = [];
+  for (const write of writes) {
+    counts.push(countsByKey.get(write.key) ?? 0);
+    if (mayBeSuppressed(write.op, write)) countsByKey.set(write.key, counts.length);
+  }
+  return counts;
+}
