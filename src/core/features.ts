@@ -13,6 +13,8 @@ export const HALTING_APPEND = 'halting-append';
 export const LOSS_REPORTS = 'loss-reports';
 /** A `Read` that purges can name the last position to remove. */
 export const PARTIAL_PURGE = 'partial-purge';
+/** The request that lists the channels and streams of which a node retains data. */
+export const RETAINED_LIST = 'retained-list';
 
 /** The features that a node of the previous release lacks. */
-export const FEATURES: readonly string[] = [HALTING_APPEND, LOSS_REPORTS, PARTIAL_PURGE];
+export const FEATURES: readonly string[] = [HALTING_APPEND, LOSS_REPORTS, PARTIAL_PURGE, RETAINED_LIST];

@@ -1,7 +1,7 @@
 /** The methods that list channels and describe one channel. */
 import * as z from 'zod';
 import { count, countByNode, flag, method, nextCursor, number, text, texts } from './declaration.js';
-import { channelName, pageByIndex, pageByName, patternFilter, textFilter } from './params.js';
+import { channelName, option, pageByIndex, pageByName, patternFilter, textFilter } from './params.js';
 
 const channel = text('The channel name.');
 const node = text('The node name.');
@@ -60,6 +60,17 @@ const report = z.object({
   presence: flag('True if presence is enabled for the channel.'),
 });
 
+const retained = z
+  .object({
+    messages: count(
+      'Number of retained messages. For a map, the number of its changes and snapshots, not of its keys.',
+    ),
+    bytes: count('Approximate size of those messages on one replica.'),
+    consumers: count('Number of consumers.'),
+    onDisk: flag('False if the data is only in memory.'),
+  })
+  .describe('Present with `withRetained` if the channel retains anything.');
+
 const ROUTE_REASONS = `| Route reason | Meaning |
 |---|---|
 | \`subscribers here\` | This node has subscribers |
@@ -72,16 +83,25 @@ const ROUTE_REASONS = `| Route reason | Meaning |
 
 export const CHANNEL_METHODS = {
   'channels.list': method({
-    summary: 'Lists the channels that have subscribers on any node.',
-    details: 'A user with `channels` patterns must pass a `prefix` or `match` that lies within them.',
+    summary: 'Lists the channels that have subscribers on any node, and optionally those that retain data.',
+    details:
+      'A user with `channels` patterns must pass a `prefix` or `match` that lies within them. With `withRetained`, the same applies to `prefix`, or else to the part of `match` before its first `*`.',
     roles: ['read'],
     allowsScripts: true,
-    channels: ({ prefix, match }) => [match === '' ? `${prefix}*` : match],
+    // A cursor of the retained channels can be any stored name that has the prefix.
+    channels: ({ prefix, match, withRetained }) => [
+      withRetained || match === '' ? `${prefix || match.split('*')[0]}*` : match,
+    ],
     kind: 'read',
     audit: false,
     params: z.strictObject({
       prefix: textFilter('Matches names that begin with this text, such as `user:`.'),
       match: patternFilter('Matches names by a pattern, such as `*1001*`.'),
+      withRetained: option
+        .optional()
+        .describe(
+          'Also lists the channels that retain messages, map values or consumers, in memory or on disk. A page can then be short or empty although more follow.',
+        ),
       ...pageByName,
     }),
     result: z.object({
@@ -92,11 +112,17 @@ export const CHANNEL_METHODS = {
             kind: text('`plain`, `history` (in memory), `durable` or `map`.').optional(),
             subscribers: count('Number of subscribers in the cluster, excluding pattern subscribers.'),
             nodes: count('Number of nodes with subscribers.'),
+            retained: retained.optional(),
           }),
         )
         .describe('Sorted by name.'),
       nextCursor,
-      matching: countByNode('Number of matching channels per node, across all pages.'),
+      matching: countByNode(
+        'Number of matching channels per node, across all pages. With `withRetained`, it counts only this page.',
+      ),
+      warnings: texts(
+        'Why the list may be incomplete, with one sentence for each node that is null in `matching`. Present with `withRetained` only.',
+      ).optional(),
     }),
     example: {
       params: { prefix: 'user:', limit: 1 },

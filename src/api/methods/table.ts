@@ -23,6 +23,7 @@ import { REFUSAL_METHODS } from './refusals.js';
 import { SCRIPT_METHODS } from './scripts.js';
 import { SNAPSHOT_METHODS } from './snapshots.js';
 import { STORAGE_METHODS } from './storage.js';
+import { STREAM_METHODS } from './streams.js';
 import { SUBSCRIPTION_EVENTS, SUBSCRIPTION_METHODS } from './subscriptions.js';
 import { TOKEN_METHODS } from './tokens.js';
 import { TRACE_METHODS } from './traces.js';
@@ -42,6 +43,7 @@ const ADMIN = {
   ...QUEUE_METHODS,
   ...CHANNEL_METHODS,
   ...MAP_ADMIN_METHODS,
+  ...STREAM_METHODS,
   ...REFUSAL_METHODS,
   ...TRACE_METHODS,
   ...NODE_METHODS,

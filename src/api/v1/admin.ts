@@ -31,7 +31,7 @@ export const ADMIN_ROUTES: Readonly<Record<string, AdminRoute>> = {
   links: { route: 'GET /v1/links', to: 'links.list', params: ALL_PAGES, list: 'links' },
   version: { route: 'GET /v1/version' },
   channel: { route: 'GET /v1/channels/*', to: 'channels.get', params: { channel: 'c' } },
-  channels: { route: 'GET /v1/channels', to: 'channels.list' },
+  channels: { route: 'GET /v1/channels', to: 'channels.list', params: { withRetained: null } },
   traffic: { route: 'GET /v1/traffic', to: 'channels.traffic', params: FIRST_PAGE, list: 'channels' },
   connections: { route: 'GET /v1/connections', to: 'connections.list', params: { client: 'c' } },
   'connections.close': { route: 'POST /v1/connections/close', params: { client: 'c' }, isStrict },

@@ -19,14 +19,28 @@ export interface ListOptions extends ApiCommandOptions {
   readonly all?: boolean;
 }
 
+const NOTHING = { messages: 0, bytes: 0, consumers: 0 };
+
 /** Lists channels. In `pattern`, `*` matches any characters; a pattern without `*` is a prefix. */
-export async function channels(options: ListOptions, pattern: string | undefined, print: Print): Promise<void> {
-  const filter = pattern === undefined ? {} : pattern.includes('*') ? { match: pattern } : { prefix: pattern };
+export async function channels(
+  options: ListOptions & { readonly retained?: boolean },
+  pattern: string | undefined,
+  print: Print,
+): Promise<void> {
+  const names = pattern === undefined ? {} : pattern.includes('*') ? { match: pattern } : { prefix: pattern };
+  const filter = { ...names, withRetained: options.retained };
   await printPages<ChannelList>(options, 'channels.list', filter, print, ({ channels }) =>
     listOf(
       'channels',
-      ['CHANNEL', 'SUBSCRIBERS', 'NODES'],
-      channels.map(({ channel, subscribers, nodes }) => [channel, `${subscribers ?? '?'}`, `${nodes ?? '?'}`]),
+      ['CHANNEL', 'SUBSCRIBERS', 'NODES', ...(options.retained ? ['KIND', 'MESSAGES', 'SIZE', 'CONSUMERS'] : [])],
+      channels.map(
+        ({ channel, subscribers, nodes, kind = '?', retained: { messages, bytes, consumers } = NOTHING }) => [
+          channel,
+          `${subscribers ?? '?'}`,
+          `${nodes ?? '?'}`,
+          ...(options.retained ? [kind, `${messages}`, formatBytes(bytes), `${consumers}`] : []),
+        ],
+      ),
     ),
   );
 }
@@ -105,11 +119,15 @@ const quoted = (text: string): string => `'${escapeControlChars(text).replaceAll
 
 /** Prints one page or all pages, and reports any nodes that did not respond. */
 export async function printPages<
-  Page extends { next: string | null; matching?: Readonly<Record<string, number | null>> },
+  Page extends {
+    next: string | null;
+    matching?: Readonly<Record<string, number | null>>;
+    warnings?: readonly string[];
+  },
 >(
   options: ListOptions,
   method: PagedMethod,
-  filter: Readonly<Record<string, string | undefined>>,
+  filter: Readonly<Record<string, string | boolean | undefined>>,
   print: Print,
   show: (page: Page) => string,
 ): Promise<void> {
@@ -121,7 +139,7 @@ export async function printPages<
     else if (text.includes('\n')) print(text.slice(text.indexOf('\n') + 1));
     const unresponsive = Object.keys(page.matching ?? {}).filter((node) => page.matching?.[node] === null);
     if (unresponsive.length > 0 && !options.json)
-      print(`The list is incomplete: no response from ${unresponsive.join(', ')}.`);
+      print(`The list is incomplete: ${page.warnings?.join('; ') ?? `no response from ${unresponsive.join(', ')}`}.`);
     if (typeof page.next !== 'string') return;
     if (!options.all) {
       if (!options.json) print(`More results are available: use --all or --after ${quoted(page.next)}`);

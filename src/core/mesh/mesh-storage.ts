@@ -1,5 +1,12 @@
-/** The part of a `Mesh` that operators use to inspect and repair durable history. */
+/** The part of a `Mesh` that operators use to inspect stored history and to repair durable history. */
 import type { StorageStatus, StoredChannelInfo } from '../history/durable/model/status.js';
+import {
+  type Retained,
+  retainedInMemory,
+  retainedOnDisk,
+  type StorePage,
+  type StoreQuery,
+} from '../history/retained.js';
 import type { MeshComponents } from './components.js';
 
 export class MeshStorage {
@@ -15,6 +22,28 @@ export class MeshStorage {
     const storage = this.parts.history?.durable.storage;
     if (storage) storage.disk.list(after, limit, done);
     else done([]);
+  }
+
+  /** Lists the channels in this node's store that have messages or consumers. */
+  retainedOnDisk(query: StoreQuery, done: (page: StorePage) => void): void {
+    const storage = this.parts.history?.durable.storage;
+    if (storage) retainedOnDisk(storage.disk.store, query, done);
+    else done({ channels: [], upTo: null });
+  }
+
+  /** Returns the names of this node's logs in memory, including empty and internal ones. */
+  namesInMemory(): string[] {
+    return this.parts.history?.memory.logs.names() ?? [];
+  }
+
+  /** Much cheaper than `retainedInMemory`, but also true for a map that is empty. */
+  hasEntriesInMemory(channel: string): boolean {
+    return this.parts.history?.memory.logs.hasEntries(channel) ?? false;
+  }
+
+  retainedInMemory(channel: string): Retained | null {
+    const { history } = this.parts;
+    return history && retainedInMemory(history.memory.logs, channel);
   }
 
   /** True while this node receives its first replicas. It serves clients, but no other node should be stopped yet. */

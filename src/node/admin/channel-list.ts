@@ -2,10 +2,11 @@
  * Lists the channels of the cluster with pagination. Each node returns its own first page, and the pages are merged.
  */
 
-import type { Admin } from '../../api/methods/table.js';
+import type { Admin, ResultOf } from '../../api/methods/table.js';
 import { isPatternName, patternName, patternOf } from '../../core/channels/pattern.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { forEachBatched } from '../../runtime/for-each-batched.js';
+import type { RetainedList } from './retained-list.js';
 import { TopK } from './top-k.js';
 
 type Row = readonly [channel: string, subscribers: number];
@@ -27,12 +28,26 @@ export interface ChannelPage {
 const byName = ([a]: Row, [b]: Row): number => (a < b ? -1 : a > b ? 1 : 0);
 
 /** Registers this node's request handler and returns a function that queries all nodes. */
-export function listChannels(mesh: Mesh): Admin['channels.list'] {
+export function listChannels(mesh: Mesh, listRetained: RetainedList): Admin['channels.list'] {
+  const listSubscribed = listSubscribedChannels(mesh);
+  return ({ withRetained, cursor, ...filter }, done) => {
+    const query = { ...filter, after: cursor };
+    if (!withRetained) return listSubscribed(query, done);
+    listRetained({ ...query, of: 'channels' }, ({ items, ...page }) => {
+      const channels = items.map(({ name, ...item }) => ({ channel: name, kind: mesh.rules.kindOf(name), ...item }));
+      done({ channels, ...page });
+    });
+  };
+}
+
+function listSubscribedChannels(
+  mesh: Mesh,
+): (query: ChannelQuery, done: (page: ResultOf<'channels.list'>) => void) => void {
   const request = mesh.cluster.defineRequest<ChannelQuery, ChannelPage>({ op: 'channels' }, (query, reply) =>
     listLocalChannels(mesh.subscriptions.subscriberCounts(), query, reply),
   );
-  return ({ cursor, ...query }, done) =>
-    request.sendToAll({ ...query, after: cursor }, (responses) => {
+  return (query, done) =>
+    request.sendToAll(query, (responses) => {
       const page = new TopK<Row>(query.limit, byName);
       const nodesOf = new Map<string, number>();
       const sums = new Map<string, number>();

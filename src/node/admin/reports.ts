@@ -27,10 +27,12 @@ import { listMaps } from './map-list.js';
 import { listLinks, listNodes, listSamples, type SelfReport } from './node-list.js';
 import { queryPage } from './query-rows.js';
 import { listRefusals } from './refusal-list.js';
+import { listRetained } from './retained-list.js';
 import { serveBackups } from './storage-backup.js';
 import { forgetStorageNode, listStorage, removeStorageNode, type StorageDeps } from './storage-report.js';
 import { serveSnapshots } from './storage-snapshots.js';
 import { listStoredChannels } from './stored-channel-list.js';
+import { streamMethods } from './streams.js';
 
 /** The results with the field names of version 1, which the command-line tool prints. */
 export type {
@@ -90,13 +92,15 @@ export function createAdmin(
     meter: deps.metrics,
   };
   const snapshots = serveSnapshots(mesh, local);
+  const retained = listRetained(mesh);
   const admin: Admin = {
     'nodes.list': listNodes(mesh, self),
     'nodes.samples': listSamples(mesh, deps.samples),
     'links.list': listLinks(mesh),
     version: (_, done) => done({ version, node: mesh.nodeId }),
     'channels.get': reportChannel(mesh),
-    'channels.list': listChannels(mesh),
+    'channels.list': listChannels(mesh, retained),
+    ...streamMethods(mesh, retained),
     'map.list': listMaps(mesh),
     'channels.traffic': listTraffic(mesh),
     'connections.list': listConnections(mesh, listeners),

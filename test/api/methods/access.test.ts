@@ -101,7 +101,11 @@ function paramsWith({ params, example }, foreign = '') {
 }
 
 const channelFields = ({ shape }) =>
-  Object.keys(shape).filter((field) => /channel|pattern|^match$|^publishes$/i.test(field));
+  Object.keys(shape).filter(
+    (field) =>
+      /channel|pattern|^(match|publishes|stream)$/i.test(field) ||
+      (field === 'prefix' && !shape.match && !shape.channel),
+  );
 
 t.test('Channel patterns: a method is refused, or checks every parameter that names a channel', async (t) => {
   const { call } = inProcess([LIMITED, { username: 'nobody', roles: ROLES, channels: [] }]);
@@ -130,6 +134,9 @@ t.test('Channel patterns: cover patterns, prefixes, dead letters and calls for a
     ['channels.list', { prefix: 'shop.' }, true],
     ['channels.list', { prefix: 'news' }, false],
     ['channels.list', {}, false],
+    ['channels.list', { match: 'shop.*x', withRetained: true }, true],
+    ['channels.list', { prefix: 's', match: 'shop.*', withRetained: true }, false],
+    ['channels.list', { match: 'news', withRetained: true }, false],
     ['consumers.list', {}, false],
     ['connections.unsubscribe', { client }, false],
     ['consumers.pull', { channel: 'news', consumer }, true],

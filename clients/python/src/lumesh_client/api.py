@@ -1250,6 +1250,18 @@ class QueuesListParams(Params[QueuesListResult]):
 
 
 @dataclass(frozen=True, kw_only=True)
+class ChannelsListChannelsItemRetained:
+    messages: int
+    """Number of retained messages. For a map, the number of its changes and snapshots, not of its keys."""
+    bytes: int
+    """Approximate size of those messages on one replica."""
+    consumers: int
+    """Number of consumers."""
+    on_disk: bool
+    """False if the data is only in memory."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class ChannelsListChannelsItem:
     channel: str
     """The channel name."""
@@ -1259,6 +1271,8 @@ class ChannelsListChannelsItem:
     """Number of subscribers in the cluster, excluding pattern subscribers."""
     nodes: int
     """Number of nodes with subscribers."""
+    retained: ChannelsListChannelsItemRetained | None = None
+    """Present with `withRetained` if the channel retains anything."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1268,12 +1282,14 @@ class ChannelsListResult:
     next_cursor: str | None
     """The `cursor` of the next page, or null on the last page."""
     matching: dict[str, int | None]
-    """Number of matching channels per node, across all pages. Null for a node that did not respond in time."""
+    """Number of matching channels per node, across all pages. With `withRetained`, it counts only this page. Null for a node that did not respond in time."""
+    warnings: list[str] | None = None
+    """Why the list may be incomplete, with one sentence for each node that is null in `matching`. Present with `withRetained` only."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class ChannelsListParams(Params[ChannelsListResult]):
-    """Lists the channels that have subscribers on any node."""
+    """Lists the channels that have subscribers on any node, and optionally those that retain data."""
 
     _method = "channels.list"
     _is_repeatable = True
@@ -1281,6 +1297,8 @@ class ChannelsListParams(Params[ChannelsListResult]):
     """Matches names that begin with this text, such as `user:`."""
     match: str | None = None
     """Matches names by a pattern, such as `*1001*`."""
+    with_retained: bool | None = None
+    """Also lists the channels that retain messages, map values or consumers, in memory or on disk. A page can then be short or empty although more follow."""
     limit: int | None = None
     """Maximum number of items."""
     cursor: str | None = None
@@ -1443,6 +1461,54 @@ class MapListParams(Params[MapListResult]):
     """Maximum number of items."""
     cursor: str | None = None
     """The `nextCursor` of the previous page."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StreamsListStreamsItem:
+    stream: str
+    """The name of the stream."""
+    bytes: int
+    """Approximate size of one replica."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StreamsListResult:
+    streams: list[StreamsListStreamsItem]
+    """Sorted by name. A page can be short or empty although more follow."""
+    next_cursor: str | None
+    """The `cursor` of the next page, or null on the last page."""
+    warnings: list[str]
+    """Why the list may be incomplete, with one sentence for each node that is missing from it."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StreamsListParams(Params[StreamsListResult]):
+    """Lists the resumable streams that any node stores."""
+
+    _method = "streams.list"
+    _is_repeatable = True
+    prefix: str | None = None
+    """Matches names that begin with this text, such as `acme/`."""
+    limit: int | None = None
+    """Maximum number of items."""
+    cursor: str | None = None
+    """The `nextCursor` of the previous page."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StreamsDeleteResult:
+    deleted: bool
+    """False if the stream did not exist."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StreamsDeleteParams(Params[StreamsDeleteResult]):
+    """Deletes a resumable stream, as a `DELETE` request to its listener does."""
+
+    _method = "streams.delete"
+    _is_repeatable = False
+    stream: str
+    """The name of the stream."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -991,6 +991,17 @@ export interface QueuesListParams {
   cursor?: string | undefined;
 }
 
+export interface ChannelsListChannelsItemRetained {
+  /** Number of retained messages. For a map, the number of its changes and snapshots, not of its keys. */
+  messages: number;
+  /** Approximate size of those messages on one replica. */
+  bytes: number;
+  /** Number of consumers. */
+  consumers: number;
+  /** False if the data is only in memory. */
+  onDisk: boolean;
+}
+
 export interface ChannelsListChannelsItem {
   /** The channel name. */
   channel: string;
@@ -1000,6 +1011,8 @@ export interface ChannelsListChannelsItem {
   subscribers: number;
   /** Number of nodes with subscribers. */
   nodes: number;
+  /** Present with `withRetained` if the channel retains anything. */
+  retained?: ChannelsListChannelsItemRetained | undefined;
 }
 
 export interface ChannelsListResult {
@@ -1007,8 +1020,10 @@ export interface ChannelsListResult {
   channels: Array<ChannelsListChannelsItem>;
   /** The `cursor` of the next page, or null on the last page. */
   nextCursor: string | null;
-  /** Number of matching channels per node, across all pages. Null for a node that did not respond in time. */
+  /** Number of matching channels per node, across all pages. With `withRetained`, it counts only this page. Null for a node that did not respond in time. */
   matching: Record<string, number | null>;
+  /** Why the list may be incomplete, with one sentence for each node that is null in `matching`. Present with `withRetained` only. */
+  warnings?: Array<string> | undefined;
 }
 
 export interface ChannelsListParams {
@@ -1016,6 +1031,8 @@ export interface ChannelsListParams {
   prefix?: string | undefined;
   /** Matches names by a pattern, such as `*1001*`. */
   match?: string | undefined;
+  /** Also lists the channels that retain messages, map values or consumers, in memory or on disk. A page can then be short or empty although more follow. */
+  withRetained?: boolean | undefined;
   /** Maximum number of items. */
   limit?: number | undefined;
   /** The `nextCursor` of the previous page. */
@@ -1152,6 +1169,41 @@ export interface MapListParams {
   limit?: number | undefined;
   /** The `nextCursor` of the previous page. */
   cursor?: string | undefined;
+}
+
+export interface StreamsListStreamsItem {
+  /** The name of the stream. */
+  stream: string;
+  /** Approximate size of one replica. */
+  bytes: number;
+}
+
+export interface StreamsListResult {
+  /** Sorted by name. A page can be short or empty although more follow. */
+  streams: Array<StreamsListStreamsItem>;
+  /** The `cursor` of the next page, or null on the last page. */
+  nextCursor: string | null;
+  /** Why the list may be incomplete, with one sentence for each node that is missing from it. */
+  warnings: Array<string>;
+}
+
+export interface StreamsListParams {
+  /** Matches names that begin with this text, such as `acme/`. */
+  prefix?: string | undefined;
+  /** Maximum number of items. */
+  limit?: number | undefined;
+  /** The `nextCursor` of the previous page. */
+  cursor?: string | undefined;
+}
+
+export interface StreamsDeleteResult {
+  /** False if the stream did not exist. */
+  deleted: boolean;
+}
+
+export interface StreamsDeleteParams {
+  /** The name of the stream. */
+  stream: string;
 }
 
 export interface RefusalsListTotalsItem {
@@ -1983,7 +2035,7 @@ export interface Methods {
   "consumers.delete": { params: ConsumersDeleteParams; result: ConsumersDeleteResult };
   /** Shows the state of each topic on each node. */
   "queues.list": { params: QueuesListParams; result: QueuesListResult };
-  /** Lists the channels that have subscribers on any node. */
+  /** Lists the channels that have subscribers on any node, and optionally those that retain data. */
   "channels.list": { params: ChannelsListParams; result: ChannelsListResult };
   /** Shows where a channel's subscribers are, and how this node would route a publish to them. */
   "channels.get": { params: ChannelsGetParams; result: ChannelsGetResult };
@@ -1991,6 +2043,10 @@ export interface Methods {
   "channels.traffic": { params: ChannelsTrafficParams; result: ChannelsTrafficResult };
   /** Lists the maps in memory, with or without subscribers. */
   "map.list": { params: MapListParams; result: MapListResult };
+  /** Lists the resumable streams that any node stores. */
+  "streams.list": { params: StreamsListParams; result: StreamsListResult };
+  /** Deletes a resumable stream, as a `DELETE` request to its listener does. */
+  "streams.delete": { params: StreamsDeleteParams; result: StreamsDeleteResult };
   /** Lists the tokens, connections, subscribes and publishes of clients that any node refused recently. */
   "refusals.list": { params: RefusalsListParams; result: RefusalsListResult };
   /** Starts a live trace of one user, client or channel on all nodes. */

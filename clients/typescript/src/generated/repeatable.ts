@@ -28,6 +28,7 @@ export const REPEATABLE_METHODS: ReadonlySet<string> = new Set([
   "channels.get",
   "channels.traffic",
   "map.list",
+  "streams.list",
   "refusals.list",
   "traces.read",
   "traces.stop",

@@ -121,7 +121,7 @@ export class LogStore {
       bytes: () => this.bytes,
       fixedBytes: () => this.maps.bytes + this.namesBytes + this.size * BLOCK_BYTES,
       names: () => this.names(),
-      hasEntries: (name) => this.entriesIn(this.byName.get(name)) > 0,
+      hasEntries: (name) => this.hasEntries(name),
       visit: (name, change) => this.visit(name, change),
       evictOldest: (channelLog) => this.evictOldest(channelLog),
     });
@@ -165,6 +165,11 @@ export class LogStore {
     const copy = this.blank(name);
     this.packer.read(copy, address);
     return copy;
+  }
+
+  /** Leaves a packed log packed. */
+  hasEntries(name: string): boolean {
+    return this.entriesIn(this.byName.get(name)) > 0;
   }
 
   find(name: string): ChannelLog | undefined {

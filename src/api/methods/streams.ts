@@ -1,0 +1,50 @@
+/** The methods that list and delete resumable streams. Their own protocol reads and writes them. */
+import * as z from 'zod';
+import { validateChannelName } from '../../core/channels/channel-name.js';
+import { count, flag, method, nextCursor, text, texts } from './declaration.js';
+import { channelFilter, checked, pageByName } from './params.js';
+
+const stream = checked<string>((value) => validateChannelName(value)?.replace('a channel', 'a stream name') ?? null, {
+  type: 'string',
+  minLength: 1,
+  description: 'The name of the stream.',
+});
+
+export const STREAM_METHODS = {
+  'streams.list': method({
+    summary: 'Lists the [resumable streams](../compatibility/durable-streams.md) that any node stores.',
+    roles: ['read'],
+    allowsScripts: true,
+    channels: ({ prefix }) => [`${prefix}*`],
+    kind: 'read',
+    audit: false,
+    params: z.strictObject({
+      prefix: channelFilter('Matches names that begin with this text, such as `acme/`.'),
+      ...pageByName,
+    }),
+    result: z.object({
+      streams: z
+        .array(z.object({ stream: text('The name of the stream.'), bytes: count('Approximate size of one replica.') }))
+        .describe('Sorted by name. A page can be short or empty although more follow.'),
+      nextCursor,
+      warnings: texts('Why the list may be incomplete, with one sentence for each node that is missing from it.'),
+    }),
+    example: {
+      params: { prefix: 'acme/' },
+      result: { streams: [{ stream: 'acme/answers/1', bytes: 2048 }], nextCursor: null, warnings: [] },
+    },
+  }),
+  'streams.delete': method({
+    summary: 'Deletes a resumable stream, as a `DELETE` request to its listener does.',
+    roles: ['write'],
+    allowsScripts: true,
+    channels: ({ stream }) => [stream],
+    kind: 'write',
+    effect: 'change',
+    audit: { target: ['stream'], result: ['deleted'] },
+    params: z.strictObject({ stream }),
+    result: z.object({ deleted: flag('False if the stream did not exist.') }),
+    errors: { not_ready: 'The deletion was not confirmed, and may still take effect.' },
+    example: { params: { stream: 'acme/answers/1' }, result: { deleted: true } },
+  }),
+};

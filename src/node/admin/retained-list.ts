@@ -1,0 +1,166 @@
+/**
+ * Lists the channels or streams that retain data on any node. Each node returns its next rows and the name up to which they are
+ * complete, and the merged page ends at the first of those names.
+ */
+
+import { isInternalChannel, RESUMABLE_PREFIX } from '../../core/channels/internal-names.js';
+import { isPatternName, Pattern } from '../../core/channels/pattern.js';
+import { RETAINED_LIST } from '../../core/features.js';
+import type { Retained, StorePage } from '../../core/history/retained.js';
+import type { Mesh } from '../../core/mesh/mesh.js';
+import { ofFeature } from '../../core/peers/request.js';
+import { compareNames } from '../../core/util/compare-names.js';
+import { forEachBatched } from '../../runtime/for-each-batched.js';
+import { TopK } from './top-k.js';
+
+export interface RetainedQuery {
+  readonly of: 'channels' | 'streams';
+  readonly prefix: string;
+  readonly match: string;
+  readonly after: string;
+  readonly limit: number;
+}
+
+/** A channel can have a row for its subscribers, one for its log in memory, and one for its log on disk. */
+type Row = readonly [name: string, found: Retained | number];
+
+interface Rows {
+  readonly rows: readonly Row[];
+  /** The rows are complete up to this name, or to the end if it is null. */
+  readonly upTo: string | null;
+}
+
+interface NodePage extends Rows {
+  /** The nodes that this node knows to have stored data, including absent ones. */
+  readonly storageNodes: readonly string[];
+}
+
+interface Item {
+  readonly name: string;
+  subscribers: number;
+  nodes: number;
+  retained?: Retained;
+}
+
+export interface RetainedPage {
+  readonly items: readonly Item[];
+  readonly nextCursor: string | null;
+  readonly matching: Readonly<Record<string, number | null>>;
+  readonly warnings: readonly string[];
+}
+
+export type RetainedList = (query: RetainedQuery, done: (page: RetainedPage) => void) => void;
+
+/** Registers this node's request handler and returns a function that queries all nodes. */
+export function listRetained(mesh: Mesh): RetainedList {
+  const request = mesh.cluster.defineRequest<RetainedQuery, NodePage>(
+    ofFeature(RETAINED_LIST, 'page'),
+    (query, respond) => {
+      const list = query.of === 'streams' ? localStreams : localChannels;
+      list(mesh, query, (rows) => respond({ ...rows, storageNodes: storageNodesOf(mesh) }));
+    },
+  );
+  return (query, done) =>
+    request.sendToAll(query, (responses, failures) => {
+      const pages = [...responses.values()].filter((page) => page !== null);
+      const { items, nextCursor } = merge(pages, query.limit);
+      const names = new Set(items.map(({ name }) => name));
+      const countOf = ({ rows }: Rows): number =>
+        new Set(rows.map(([name]) => name).filter((name) => names.has(name))).size;
+      const absent = [...new Set(pages.flatMap((page) => page.storageNodes))].filter((node) => !responses.has(node));
+      done({
+        items,
+        nextCursor,
+        matching: Object.fromEntries([
+          ...[...responses].map(([node, page]) => [node, page && countOf(page)]),
+          ...absent.map((node) => [node, null]),
+        ]),
+        warnings: [
+          ...[...failures].map(([node, { reason, text }]) =>
+            reason === 'unsupported'
+              ? `${node} runs an older release, which cannot list retained data; finish the upgrade`
+              : `${node} did not respond: ${text}`,
+          ),
+          ...absent.map((node) => `${node} has stored data, but is not running or cannot be reached`),
+        ],
+      });
+    });
+}
+
+function storageNodesOf(mesh: Mesh): string[] {
+  const status = mesh.storage.status();
+  if (status === null) return [];
+  const away = status.warnings.flatMap(({ reason, nodes }) =>
+    ['node_away', 'few_replicas'].includes(reason) ? nodes : [],
+  );
+  return [...[...status.members, ...status.missing].map(({ nodeId }) => nodeId), ...away];
+}
+
+function localStreams(mesh: Mesh, { prefix, after, limit }: RetainedQuery, done: (rows: Rows) => void): void {
+  const nameOf = (channel: string): string => channel.slice(RESUMABLE_PREFIX.length);
+  mesh.storage.retainedOnDisk(
+    { prefix: RESUMABLE_PREFIX + prefix, after: RESUMABLE_PREFIX + after, limit, isWanted: () => true },
+    ({ channels, upTo }) =>
+      done({ rows: channels.map(([channel, retained]) => [nameOf(channel), retained]), upTo: upTo && nameOf(upTo) }),
+  );
+}
+
+function localChannels(mesh: Mesh, query: RetainedQuery, done: (rows: Rows) => void): void {
+  const { prefix, match, after, limit } = query;
+  const pattern = new Pattern(match || '*');
+  const isWanted = (name: string): boolean =>
+    name.startsWith(prefix) &&
+    compareNames(name, after) > 0 &&
+    !isPatternName(name) &&
+    !isInternalChannel(name) &&
+    pattern.matches(name);
+  const subscribed = new TopK<Row>(limit, ([a], [b]) => compareNames(a, b));
+  const logs = new TopK<string>(limit, compareNames);
+  const addSubscribers = (row: readonly [string, number]): unknown =>
+    row[1] > 0 && isWanted(row[0]) && subscribed.offer(row);
+  const addLog = (name: string): unknown => isWanted(name) && mesh.storage.hasEntriesInMemory(name) && logs.offer(name);
+  const finish = (stored: StorePage): void => {
+    const inMemory = logs.items().flatMap((name): Row[] => {
+      const retained = mesh.storage.retainedInMemory(name);
+      return retained === null ? [] : [[name, retained]];
+    });
+    const rows = [...subscribed.items(), ...inMemory, ...stored.channels];
+    const lastSubscribed = subscribed.truncated ? subscribed.items().at(-1)![0] : null;
+    done({ rows, upTo: firstOf([lastSubscribed, logs.truncated ? logs.items().at(-1)! : null, stored.upTo]) });
+  };
+  const range = pattern.prefix.startsWith(prefix) ? pattern.prefix : prefix;
+  // No channel has such a name, and the cursor of a search would reveal the names of streams.
+  if (isInternalChannel(range)) return done({ rows: [], upTo: null });
+  forEachBatched(mesh.subscriptions.subscriberCounts(), addSubscribers, () =>
+    forEachBatched(mesh.storage.namesInMemory(), addLog, () =>
+      mesh.storage.retainedOnDisk({ prefix: range, after, limit, isWanted }, finish),
+    ),
+  );
+}
+
+const firstOf = (names: readonly (string | null)[]): string | null =>
+  names.filter((name) => name !== null).sort(compareNames)[0] ?? null;
+
+/** A replica can lag or be incomplete, so each figure is the highest among the replicas. */
+function merge(pages: readonly Rows[], limit: number): Pick<RetainedPage, 'items' | 'nextCursor'> {
+  const upTo = firstOf(pages.map((page) => page.upTo));
+  const byName = new Map<string, Item>();
+  for (const [name, found] of pages.flatMap(({ rows }) => rows)) {
+    if (upTo !== null && compareNames(name, upTo) > 0) continue;
+    const item = byName.get(name) ?? { name, subscribers: 0, nodes: 0 };
+    byName.set(name, item);
+    if (typeof found === 'number') {
+      item.subscribers += found;
+      item.nodes++;
+    } else item.retained = highest(item.retained ?? found, found);
+  }
+  const items = [...byName.values()].sort((a, b) => compareNames(a.name, b.name));
+  return { items: items.slice(0, limit), nextCursor: items.length > limit ? items[limit - 1].name : upTo };
+}
+
+const highest = (a: Retained, b: Retained): Retained => ({
+  messages: Math.max(a.messages, b.messages),
+  bytes: Math.max(a.bytes, b.bytes),
+  consumers: Math.max(a.consumers, b.consumers),
+  onDisk: a.onDisk || b.onDisk,
+});
