@@ -119,21 +119,115 @@ class BroadcastParams(Params[BroadcastResult]):
 
 
 @dataclass(frozen=True, kw_only=True)
+class MapWriteSuccess:
+    channel: str
+    """The channel name."""
+    applied: bool
+    """False if the write changed nothing, which is not an error."""
+    reason: str | None = None
+    """Why the write changed nothing: `key_exists`, `key_not_found`, `key_changed` or `version`."""
+    duplicate: bool
+    """True if an earlier call with this idempotency key has applied the write."""
+    position: str
+    """The position of the change, or that of the map if nothing changed."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class BatchResult:
     results: list[PublishSuccess | PublishFailure]
     """In the order of the request. Each item has either `error` or the fields of a publish result."""
+    map_results: list[MapWriteSuccess | PublishFailure] | None = None
+    """Present with `mapWrites`, and in their order. Each item has either `error` or the fields of a map.set result."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MapSetResult:
+    applied: bool
+    """False if the write changed nothing, which is not an error."""
+    reason: str | None = None
+    """Why the write changed nothing: `key_exists`, `key_not_found`, `key_changed` or `version`."""
+    duplicate: bool
+    """True if an earlier call with this idempotency key has applied the write."""
+    position: str
+    """The position of the change, or that of the map if nothing changed."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MapSetParams(Params[MapSetResult]):
+    """Sets the value of a key in a map."""
+
+    _method = "map.set"
+    _is_repeatable = False
+    channel: str
+    """The channel name."""
+    key: str
+    """The key."""
+    data: Any = OMITTED
+    """The message. Subscribers receive a string as its text, and any other JSON value exactly as written."""
+    base64: str | None = None
+    """A binary message, instead of `data`."""
+    as_string: bool | None = None
+    """Whether Centrifugo's JSON clients receive the text as a string. The default is true if `data` is a string. Set it to false for JSON that you have serialized yourself."""
+    only: Literal["new", "exists"] | None = None
+    """Writes only if the key is new, or only if it exists."""
+    version: int | str | None = None
+    """Writes only if this is higher than the key's version. Pass a string if it is 2^53 or more."""
+    version_epoch: str | None = None
+    """If this differs from the epoch of the key's version, any `version` is accepted."""
+    if_unchanged_since: str | None = None
+    """Writes only if the key exists and has not been written after this `position`, which a read or a write returned."""
+    idempotency_key: str | None = None
+    """Makes retries safe. A write is not applied again if you repeat this within `idempotency.windowSeconds`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MapRemoveResult:
+    applied: bool
+    """False if the write changed nothing, which is not an error."""
+    reason: str | None = None
+    """Why the write changed nothing: `key_exists`, `key_not_found`, `key_changed` or `version`."""
+    duplicate: bool
+    """True if an earlier call with this idempotency key has applied the write."""
+    position: str
+    """The position of the change, or that of the map if nothing changed."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MapRemoveParams(Params[MapRemoveResult]):
+    """Removes a key from a map."""
+
+    _method = "map.remove"
+    _is_repeatable = False
+    channel: str
+    """The channel name."""
+    key: str
+    """The key."""
+    if_unchanged_since: str | None = None
+    """Writes only if the key exists and has not been written after this `position`, which a read or a write returned."""
+    idempotency_key: str | None = None
+    """Makes retries safe. A write is not applied again if you repeat this within `idempotency.windowSeconds`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MapWrite:
+    set: MapSetParams | None = None
+    """The parameters of map.set."""
+    remove: MapRemoveParams | None = None
+    """The parameters of map.remove, instead of `set`."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class BatchParams(Params[BatchResult]):
-    """Publishes several messages, and returns a result or an error for each."""
+    """Publishes several messages or writes several keys of maps, and returns a result or an error for each."""
 
     _method = "batch"
     _is_repeatable = False
-    publishes: list[PublishParams]
-    """Each item has the parameters of publish."""
+    publishes: list[PublishParams] | None = None
+    """Each item has the parameters of publish. Required unless you pass `mapWrites`."""
+    map_writes: list[MapWrite] | None = None
+    """Each item has either `set` with the parameters of map.set, or `remove` with those of map.remove."""
     ordered: bool | None = None
-    """If true, a failed message stops the later ones of its channel."""
+    """If true, a failed item stops the later ones of its channel."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -315,74 +409,6 @@ class PresenceParams(Params[PresenceResult]):
     """The channel name."""
     limit: int | None = None
     """Maximum number of members. 0 returns only the counts."""
-
-
-@dataclass(frozen=True, kw_only=True)
-class MapSetResult:
-    applied: bool
-    """False if the write changed nothing, which is not an error."""
-    reason: str | None = None
-    """Why the write changed nothing: `key_exists`, `key_not_found`, `key_changed` or `version`."""
-    duplicate: bool
-    """True if an earlier call with this idempotency key has applied the write."""
-    position: str
-    """The position of the change, or that of the map if nothing changed."""
-
-
-@dataclass(frozen=True, kw_only=True)
-class MapSetParams(Params[MapSetResult]):
-    """Sets the value of a key in a map."""
-
-    _method = "map.set"
-    _is_repeatable = False
-    channel: str
-    """The channel name."""
-    key: str
-    """The key."""
-    data: Any = OMITTED
-    """The message. Subscribers receive a string as its text, and any other JSON value exactly as written."""
-    base64: str | None = None
-    """A binary message, instead of `data`."""
-    as_string: bool | None = None
-    """Whether Centrifugo's JSON clients receive the text as a string. The default is true if `data` is a string. Set it to false for JSON that you have serialized yourself."""
-    only: Literal["new", "exists"] | None = None
-    """Writes only if the key is new, or only if it exists."""
-    version: int | str | None = None
-    """Writes only if this is higher than the key's version. Pass a string if it is 2^53 or more."""
-    version_epoch: str | None = None
-    """If this differs from the epoch of the key's version, any `version` is accepted."""
-    if_unchanged_since: str | None = None
-    """Writes only if the key exists and has not been written after this `position`, which a read or a write returned."""
-    idempotency_key: str | None = None
-    """Makes retries safe. A write is not applied again if you repeat this within `idempotency.windowSeconds`."""
-
-
-@dataclass(frozen=True, kw_only=True)
-class MapRemoveResult:
-    applied: bool
-    """False if the write changed nothing, which is not an error."""
-    reason: str | None = None
-    """Why the write changed nothing: `key_exists`, `key_not_found`, `key_changed` or `version`."""
-    duplicate: bool
-    """True if an earlier call with this idempotency key has applied the write."""
-    position: str
-    """The position of the change, or that of the map if nothing changed."""
-
-
-@dataclass(frozen=True, kw_only=True)
-class MapRemoveParams(Params[MapRemoveResult]):
-    """Removes a key from a map."""
-
-    _method = "map.remove"
-    _is_repeatable = False
-    channel: str
-    """The channel name."""
-    key: str
-    """The key."""
-    if_unchanged_since: str | None = None
-    """Writes only if the key exists and has not been written after this `position`, which a read or a write returned."""
-    idempotency_key: str | None = None
-    """Makes retries safe. A write is not applied again if you repeat this within `idempotency.windowSeconds`."""
 
 
 @dataclass(frozen=True, kw_only=True)
