@@ -25,7 +25,7 @@ class HttpError extends Error {
   }
 }
 
-/** Calls a method, and retries a temporary failure on the next node. A write must therefore have an idempotency key. */
+/** Calls a method, and retries a temporary failure on the next node. Every write must therefore be safe to repeat. */
 async function call(method, params) {
   for (let attempt = 1; ; attempt++) {
     const [node] = nodes;
@@ -63,14 +63,19 @@ function session(user) {
   return { user, url: WEBSOCKET_URL, token: `${content}.${signature}` };
 }
 
-async function place(user, { item = '' }) {
+function checkId(id) {
+  if (!/^[\w-]{1,64}$/.test(id)) throw new HttpError(400, 'An order ID is required.');
+}
+
+/** The page chooses the ID and repeats it in a retry. `only: 'new'` then leaves the existing order as it is. */
+async function place(user, { id = '', item = '' }) {
+  checkId(id);
   if (item.trim() === '' || item.length > 100) throw new HttpError(400, 'An item has 1 to 100 characters.');
-  const id = randomUUID();
   const data = { item, status: 'placed', placedAt: Date.now() };
   const channel = `orders:${user}`;
   for (let attempt = 1; ; attempt++) {
     try {
-      await call('map.set', { channel, key: id, data, idempotencyKey: id });
+      await call('map.set', { channel, key: id, data, only: 'new' });
       return { id };
     } catch (error) {
       if (error.cause?.code !== 'map_full' || attempt === MAX_ATTEMPTS) throw error;
@@ -82,30 +87,49 @@ async function place(user, { item = '' }) {
 /** Makes room in a customer's full map. An open order is never removed. */
 async function removeOldestFinished(channel) {
   const { entries } = await call('map.get', { channel });
-  const oldest = entries.find(({ data }) => JSON.parse(data).status !== 'placed');
+  const isFinished = ({ status, noticeDue }) => status !== 'placed' && !noticeDue;
+  const oldest = entries.find(({ data }) => isFinished(JSON.parse(data)));
   if (oldest === undefined)
     throw new HttpError(409, `You have ${entries.length} open orders. Cancel one, or wait until one has shipped.`);
   await call('map.remove', { channel, key: oldest.key, idempotencyKey: `removed:${oldest.key}` });
 }
 
-async function ship(user, { id = '' }) {
-  if (!/^[\w-]{1,64}$/.test(id)) throw new HttpError(400, 'An order ID is required.');
+async function readOrder(user, id) {
+  checkId(id);
   const target = { channel: `orders:${user}`, key: id };
   const { entries, position } = await call('map.get', target);
   if (entries.length === 0) throw new HttpError(404, 'There is no such order.');
-  const order = JSON.parse(entries[0].data);
-  if (order.status === 'canceled') throw new HttpError(409, 'The order was canceled.');
+  return { target, position, order: JSON.parse(entries[0].data) };
+}
 
-  // The condition fails if the customer has canceled the order since the read.
-  const idempotencyKey = `shipped:${id}`;
-  const data = { ...order, status: 'shipped' };
-  const { applied } = await call('map.set', { ...target, data, ifUnchangedSince: position, idempotencyKey });
-  if (!applied) throw new HttpError(409, 'The order has just changed.');
-  await call('publish', { channel: `inbox:${user}`, data: { text: `Shipped: ${order.item}` }, idempotencyKey });
+async function ship(user, { id = '' }) {
+  const { target, position, order } = await readOrder(user, id);
+  if (order.status === 'canceled') throw new HttpError(409, 'The order was canceled.');
+  if (order.status === 'placed') {
+    // The condition fails if the customer has canceled the order since the read.
+    const data = { ...order, status: 'shipped', noticeDue: true };
+    const idempotencyKey = `shipped:${id}`;
+    const { applied } = await call('map.set', { ...target, data, ifUnchangedSince: position, idempotencyKey });
+    if (!applied) throw new HttpError(409, 'The order has just changed.');
+  }
+  return notify(user, { id });
+}
+
+/**
+ * Sends the notice of a shipped or canceled order. A request can fail between the change and its notice, so the order
+ * keeps `noticeDue` until the notice is stored, and the page calls this function if it remains.
+ */
+async function notify(user, { id = '' }) {
+  const { target, order } = await readOrder(user, id);
+  const { noticeDue, ...data } = order;
+  if (!noticeDue) return data;
+  const text = `${data.status === 'shipped' ? 'Shipped' : 'Canceled'}: ${data.item}`;
+  await call('publish', { channel: `inbox:${user}`, data: { text }, idempotencyKey: `${data.status}:${id}` });
+  await call('map.set', { ...target, data, only: 'exists' });
   return data;
 }
 
-const ACTIONS = { '/session': session, '/place': place, '/ship': ship };
+const ACTIONS = { '/session': session, '/place': place, '/ship': ship, '/notify': notify };
 const FILES = {
   '/': ['index.html', 'text/html'],
   '/style.css': ['style.css', 'text/css'],
@@ -137,7 +161,7 @@ const server = createServer(async (request, response) => {
   } catch (error) {
     if (error instanceof HttpError) return send(error.status, 'text/plain', error.message);
     console.error(error);
-    send(500, 'text/plain', 'The request failed. Try again.');
+    send(500, 'text/plain', 'The request is not confirmed. It is safe to try again.');
   }
 });
 server.listen(Number(PORT), BIND, () => console.log(`Listening on http://localhost:${server.address().port}`));

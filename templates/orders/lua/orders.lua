@@ -13,17 +13,21 @@ local function cancel(user, id)
   local result, err = mix.map.update("orders:" .. user, id, function(data)
     order = data and mix.json_decode(data)
     if not order or order.status ~= "placed" then return nil end
-    order.status = "canceled"
+    order.status, order.noticeDue = "canceled", true
     return mix.json_encode(order)
   end)
   if not result then return unavailable(err) end
   if not order then return false, 404, "There is no such order." end
   if order.status ~= "canceled" then return false, 409, "The order has already shipped." end
+  if not order.noticeDue then return order end
 
-  -- A retry also gets here, in case the first attempt failed before this step. The key prevents a second notice.
+  -- The order keeps `noticeDue` until its notice is stored, so a retry completes these steps. The key prevents a second notice.
   local notice = mix.json_encode({ text = "Canceled: " .. order.item })
   local _, _, publish_err = mix.mesh.publish("inbox:" .. user, notice, "text", { idempotency_key = "canceled:" .. id })
   if publish_err then return unavailable(publish_err) end
+  order.noticeDue = nil
+  result, err = mix.map.set("orders:" .. user, id, mix.json_encode(order), "text", { only = "exists" })
+  if not result then return unavailable(err) end
   return order
 end
 

@@ -1,8 +1,15 @@
 /** Shows the customer's orders and inbox. centrifuge-js reconnects, renews the token and recovers missed changes. */
+const TIMEOUT_MS = 15_000;
+const NOTICE_CHECK_MS = 3000;
 const find = (selector) => document.querySelector(selector);
 
 async function post(path, params = {}) {
-  const response = await fetch(`${path}?${new URLSearchParams(params)}`, { method: 'POST' });
+  const response = await fetch(`${path}?${new URLSearchParams(params)}`, {
+    method: 'POST',
+    signal: AbortSignal.timeout(TIMEOUT_MS),
+  }).catch(() => {
+    throw new Error('The request is not confirmed. It is safe to try again.');
+  });
   if (!response.ok) throw new Error((await response.text()) || `The request failed with status ${response.status}.`);
   return response.json();
 }
@@ -16,15 +23,75 @@ function report(request) {
   return request;
 }
 
-const { user, url, token } = await report(post('/session'));
+/** Repeats a request until it succeeds. The random delay keeps all pages from retrying at once. */
+async function untilSuccess(request) {
+  for (let delayMs = 500; ; delayMs = Math.min(2 * delayMs, 10_000)) {
+    try {
+      return await request();
+    } catch {
+      await new Promise((resolve) => setTimeout(resolve, delayMs * (0.5 + Math.random())));
+    }
+  }
+}
+
+const { user, url, token } = await untilSuccess(() => report(post('/session')));
 const client = new Centrifuge(url, { token, getToken: async () => (await post('/session')).token });
 client.on('connecting', () => (find('#connection').textContent = 'Connecting'));
 client.on('connected', () => (find('#connection').textContent = 'Connected'));
 client.on('disconnected', ({ reason }) => (find('#connection').textContent = `Disconnected: ${reason}`));
 
+/**
+ * The order that is not confirmed yet. It keeps its ID in every attempt, also after a reload, so that the backend
+ * stores it only once.
+ */
+let draft = JSON.parse(sessionStorage.getItem('draft'));
+const [form, input] = [find('form'), find('input')];
+if (draft) input.value = draft.item;
+
+function showPending(isPending) {
+  input.readOnly = find('form button').disabled = isPending;
+  find('form button').textContent = isPending ? 'Placing…' : 'Place order';
+}
+
+function finishDraft() {
+  if (input.value === draft.item) form.reset();
+  draft = null;
+  sessionStorage.removeItem('draft');
+  find('#error').textContent = '';
+  showPending(false);
+}
+
+async function place(item) {
+  if (draft?.item !== item) draft = { id: crypto.getRandomValues(new Uint32Array(4)).join('-'), item };
+  const { id } = draft;
+  sessionStorage.setItem('draft', JSON.stringify(draft));
+  showPending(true);
+  try {
+    await post('/place', draft);
+    if (id === draft?.id) finishDraft();
+  } catch (error) {
+    if (id !== draft?.id) return;
+    showPending(false);
+    throw error;
+  }
+}
+
+/** The IDs of the orders whose notice is not stored yet. */
+const dueNotices = new Set();
+
+/** Completes the requests that failed between the change of an order and its notice. */
+async function sendDueNotices(earlier) {
+  for (const id of earlier) if (dueNotices.has(id)) await post('/notify', { id }).catch(console.warn);
+  setTimeout(sendDueNotices, NOTICE_CHECK_MS, [...dueNotices]);
+}
+
 function showOrder({ key: id, data, removed }) {
   let row = document.getElementById(`order-${id}`);
+  if (data?.noticeDue) dueNotices.add(id);
+  else dueNotices.delete(id);
   if (removed) return row?.remove();
+  // The order can arrive before the response, or although the request has failed.
+  if (id === draft?.id) finishDraft();
   if (row === null) {
     row = find('template').content.firstElementChild.cloneNode(true);
     row.id = `order-${id}`;
@@ -43,6 +110,7 @@ const orders = client.newMapSubscription(`orders:${user}`);
 // `sync` has all orders. It comes first, and again if missed changes cannot be recovered.
 orders.on('sync', ({ entries }) => {
   find('#orders').replaceChildren();
+  dueNotices.clear();
   entries.toSorted((a, b) => a.data.placedAt - b.data.placedAt).forEach(showOrder);
 });
 orders.on('update', showOrder);
@@ -99,12 +167,12 @@ function subscribe(subscription, list, output) {
 }
 
 find('#read').onclick = () => report(markAsRead());
-find('form').onsubmit = (event) => {
+form.onsubmit = (event) => {
   event.preventDefault();
-  report(post('/place', new FormData(event.target)));
-  event.target.reset();
+  report(place(input.value));
 };
-find('form button').disabled = false;
+showPending(false);
+sendDueNotices([]);
 
 subscribe(orders, find('#orders'), find('#orders-error'));
 subscribe(inbox, find('#inbox'), find('#inbox-error'));

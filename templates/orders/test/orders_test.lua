@@ -30,6 +30,17 @@ test("a device that was offline gets one notice, even after a retry", function(t
   laptop:expect_nothing()
 end)
 
+test("a retry sends the notice that an earlier attempt failed to send", function(t)
+  local order = { item = "Teapot", status = "canceled", noticeDue = true }
+  assert(t:call("map.set", { channel = "orders:ann", key = "1", data = order }))
+  local phone = assert(t:centrifuge { user = "ann" })
+  assert(phone:subscribe("inbox:ann"))
+
+  t:equal(phone:rpc("cancel", { id = "1" }), { item = "Teapot", status = "canceled" })
+
+  phone:expect { event = "publication", data = { text = "Canceled: Teapot" } }
+end)
+
 test("a shipped order cannot be canceled", function(t)
   add_order(t, "shipped")
   local ann = assert(t:centrifuge { user = "ann" })

@@ -31,7 +31,7 @@ init(app, 'orders', ignore);
 t.test('Orders template: its tests pass in a clone without secrets, and init restores them', async (t) => {
   const secrets = readdirSync(join(app, 'secrets'));
   rmSync(join(app, 'secrets'), { recursive: true });
-  t.match(lumesh(app, 'test', '--timeout', '60'), { status: 0, stdout: '# 4 passed, 0 failed' });
+  t.match(lumesh(app, 'test', '--timeout', '60'), { status: 0, stdout: '# 5 passed, 0 failed' });
   init(app, 'chat', ignore);
   t.strictSame(readdirSync(join(app, 'secrets')), secrets);
 });
@@ -101,6 +101,16 @@ t.test(
     const dispatcher = new Agent({ pipelining: 0, connect: { ca: read('deploy/secrets/ca.crt') } });
     const api = (path: string, init = {}) => fetch(`https://${node.addresses.api}${path}`, { ...init, dispatcher });
 
+    const asOperator = (method, params) =>
+      api(`/v2/${method}`, {
+        method: 'POST',
+        headers: {
+          authorization: `Bearer operator:${read('secrets/operator').trim()}`,
+          'content-type': 'application/json',
+        },
+        body: JSON.stringify(params),
+      });
+
     await t.test('the browser client needs no credentials, but the console does', async (t) => {
       for (const [path, status] of Object.entries({ '/centrifuge.js': 200, '/': 401, '/console/app.js': 401 }))
         t.equal((await api(path, { method: 'HEAD' })).status, status, path);
@@ -110,10 +120,11 @@ t.test(
       const post = (path: string) =>
         fetch(url + path, { method: 'POST', headers: { cookie: `guest=${'f'.repeat(36)}` } });
       const ids: string[] = [];
-      for (let i = 0; i < 3; i++) ids.push((await (await post('/place?item=Cup')).json()).id);
-      t.match(await (await post('/place?item=Cup')).text(), 'You have 3 open orders');
+      for (let i = 0; i < 3; i++) ids.push((await (await post(`/place?id=${i}&item=Cup`)).json()).id);
+      t.equal((await post('/place?id=0&item=Cup')).status, 200, 'a retry needs no room');
+      t.match(await (await post('/place?id=3&item=Cup')).text(), 'You have 3 open orders');
       for (const id of ids.slice(1)) await post(`/ship?id=${id}`);
-      t.equal((await post('/place?item=Cup')).status, 200);
+      t.equal((await post('/place?id=3&item=Cup')).status, 200);
       t.strictSame(await Promise.all(ids.map(async (id) => (await post(`/ship?id=${id}`)).status)), [200, 404, 200]);
     });
 
@@ -125,7 +136,7 @@ t.test(
         const client = new Centrifuge(session.url, { token: session.token, websocket: WebSocket, timeout: 60_000 });
         t.teardown(() => client.disconnect());
         client.connect();
-        const { id } = await (await post('/place?item=Teapot')).json();
+        const { id } = await (await post('/place?id=1&item=Teapot')).json();
         const statuses = await Promise.all([
           post(`/ship?id=${id}`).then(({ status }) => status),
           client.rpc('cancel', { id }).then(
@@ -135,6 +146,45 @@ t.test(
         ]);
         t.strictSame(statuses.sort(), [200, 409]);
       }
+    });
+
+    await t.test('the page retries safely', { skip: browserPath === null && 'no Chromium' }, async (t) => {
+      const browser = await startBrowser();
+      t.teardown(() => browser.close());
+      const page = await browser.newPage();
+      const [item, submit] = [page.getByLabel('Item'), page.locator('form button')];
+      // Until the page is reloaded with `isOnline`, it cannot learn from its subscription that an order is stored.
+      let isOnline = false;
+      await page.routeWebSocket(/websocket/, (socket) => void (isOnline && socket.connectToServer()));
+      await page.route(/\/session/, (route) => route.abort(), { times: 1 });
+      let onStored = () => {};
+      const stored = new Promise((resolve) => (onStored = resolve));
+      await page.route(/\/place/, async (route) => onStored([route, await route.fetch()]));
+      await page.goto(url);
+
+      await item.fill('Teapot');
+      await submit.click();
+      const [route, response] = await stored;
+      t.strictSame([await submit.innerText(), await submit.isDisabled()], ['Placing…', true]);
+      await route.abort();
+      await page.unroute(/\/place/);
+      await page.getByText('not confirmed').waitFor();
+      t.equal(await item.inputValue(), 'Teapot');
+      const { id } = await response.json();
+      await page.request.post(`${url}/ship?id=${id}`);
+      await page.reload();
+      await submit.click();
+      await until(async () => (await item.inputValue()) === '');
+
+      // This is the state after a backend has crashed between the change of an order and its notice.
+      const { user } = await (await page.request.post(`${url}/session`)).json();
+      const data = { item: 'Kettle', status: 'shipped', placedAt: Date.now(), noticeDue: true };
+      await asOperator('map.set', { channel: `orders:${user}`, key: 'kettle', data });
+      isOnline = true;
+      await page.reload();
+      await page.getByText('Shipped: Kettle').waitFor();
+      t.strictSame(await page.locator('.status').allInnerTexts(), ['shipped', 'shipped']);
+      t.strictSame(await notices(page), ['Shipped: Kettle', 'Shipped: Teapot']);
     });
 
     await t.test(
@@ -176,14 +226,7 @@ t.test(
         );
 
         const { user } = await (await page.request.post(`${url}/session`)).json();
-        await api('/v2/consumers.delete', {
-          method: 'POST',
-          headers: {
-            authorization: `Bearer operator:${read('secrets/operator').trim()}`,
-            'content-type': 'application/json',
-          },
-          body: JSON.stringify({ channel: `inbox:${user}`, consumer: 'read', user }),
-        });
+        await asOperator('consumers.delete', { channel: `inbox:${user}`, consumer: 'read', user });
         await t.resolves(phone.getByText('not up to date (consumer deleted)').waitFor());
         if (process.env.SCREENSHOTS) await phone.screenshot({ path: `${process.env.SCREENSHOTS}/orders-phone.png` });
       },

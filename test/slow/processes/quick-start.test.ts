@@ -67,7 +67,7 @@ t.test('Quick start: the orders template, in a path with a space and non-ASCII l
     const request = { method: 'POST', headers: { cookie: `guest=${'a'.repeat(36)}`, connection: 'close' } };
     const post = async (path: string) =>
       (await fetch(`http://127.0.0.1:${/(?<=localhost:)\d+/.exec(backend.output)}${path}`, request)).json();
-    const { id } = await post('/place?item=Teapot');
+    const { id } = await post('/place?id=1&item=Teapot');
     await t.rejects(shell(app, `${LUMESH} storage verify`), /in use by a running node/);
     await kill(first);
 
