@@ -65,5 +65,16 @@ function App() {
   );
 }
 
-load().then(() => createRoot(document.querySelector('main')).render(<App />));
+function start() {
+  const main = document.querySelector('main');
+  load().then(
+    () => createRoot(main).render(<App />),
+    ({ message }) => {
+      main.textContent = `The conversation could not be loaded (${message}). Retrying…`;
+      setTimeout(start, 500 + Math.random() * 2000);
+    },
+  );
+}
+
+start();
 window.addEventListener('focus', () => load().catch(console.error));

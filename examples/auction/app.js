@@ -17,7 +17,11 @@ const dollars = (cents) => (cents / 100).toLocaleString('en-US', { style: 'curre
 const showError = ({ message }) => ($('#error').textContent = message);
 
 async function post(path, body) {
-  const response = await fetch(path, { method: 'POST', body: JSON.stringify(body) });
+  const response = await fetch(path, {
+    method: 'POST',
+    body: JSON.stringify(body),
+    signal: AbortSignal.timeout(15_000),
+  });
   const result = await response.json();
   if (!response.ok) throw new Error(result.error);
   return result;
@@ -106,7 +110,15 @@ $('#rival').textContent = `Bid as ${rival} in another tab`;
 $('#rival').href = `?${new URLSearchParams({ lot: id, user: rival })}`;
 $('#next').href = `?${new URLSearchParams({ lot: nextId, user })}`;
 
-const { websocket, token, now } = await post('/login', { user });
+async function logIn() {
+  for (;;) {
+    const session = await post('/login', { user }).catch((error) => void showError(error));
+    if (session) return session;
+    await new Promise((resolve) => setTimeout(resolve, 500 + Math.random() * 2000));
+  }
+}
+
+const { websocket, token, now } = await logIn();
 clockOffset = now - Date.now();
 const client = new Centrifuge(websocket, { token, getToken: async () => (await post('/login', { user })).token });
 const showConnection = (style, textContent) =>

@@ -76,12 +76,17 @@ const notes = showMap('board:demo', document.querySelector('#note'), (note, key)
   note.onlostpointercapture = () => (note.onpointermove = null);
 });
 
+/** The key of the note in the form. A second attempt uses the same key, so it cannot add the note twice. */
+let draftKey = crypto.randomUUID();
+form.oninput = () => (draftKey = crypto.randomUUID());
 form.onsubmit = (event) => {
   event.preventDefault();
+  const key = draftKey;
   const count = document.querySelectorAll('.note').length % 12;
   const place = { x: 24 + 180 * (count % 4), y: 84 + 110 * Math.floor(count / 4) };
-  notes.publish(crypto.randomUUID(), { text: form.elements.text.value, ...place }).catch(showError);
-  form.reset();
+  notes
+    .publish(key, { text: form.elements.text.value, ...place })
+    .then(() => key === draftKey && form.reset(), showError);
 };
 
 const cursors = showMap(

@@ -8,7 +8,15 @@ const SERVER = new URLSearchParams(location.search).get('server') ?? 'ws://127.0
 const PING_AFTER_MS = 2000;
 const RECONNECT_AFTER_MS = 6000;
 
-const symbols = await (await fetch('symbols')).json();
+async function loadSymbols() {
+  for (;;) {
+    const response = await fetch('symbols', { signal: AbortSignal.timeout(RECONNECT_AFTER_MS) }).catch(() => null);
+    if (response?.ok) return response.json();
+    await new Promise((resolve) => setTimeout(resolve, 500 + Math.random() * 2000));
+  }
+}
+
+const symbols = await loadSymbols();
 for (const symbol of symbols) addRow(symbol);
 let socket;
 let heardAt;

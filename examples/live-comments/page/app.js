@@ -76,11 +76,18 @@ $('#composer').onsubmit = async (event) => {
   if (!(await act({ op: 'comment', text }))) input.value ||= text;
 };
 $('#like').onclick = () => act({ op: 'like' });
-for (const button of document.querySelectorAll('[data-gift]'))
+for (const button of document.querySelectorAll('[data-gift]')) {
+  /** The ID of a purchase whose request has failed. The next click repeats it, in case it has taken effect. */
+  let unconfirmed = null;
   button.onclick = () => {
-    const gift = { video: VIDEO, name, gift: button.dataset.gift, purchase: crypto.randomUUID() };
-    post('gifts', gift).catch((error) => notify(`the gift failed: ${error.message}`));
+    const purchase = unconfirmed ?? crypto.randomUUID();
+    unconfirmed = null;
+    post('gifts', { video: VIDEO, name, gift: button.dataset.gift, purchase }).catch((error) => {
+      unconfirmed = purchase;
+      notify(`the gift is not confirmed, so send it again: ${error.message}`);
+    });
   };
+}
 
 $('#open-tools').onclick = () => openTools('');
 $('#moderate').onsubmit = ({ target: { user }, submitter: { value: status } }) =>

@@ -22,7 +22,7 @@ interface Session {
 
 /** The client calls this function to connect, before its token expires, and after its token is revoked. */
 async function getToken(onSession: (session: Session) => void): Promise<string> {
-  const response = await fetch('/token');
+  const response = await fetch('/token', { signal: AbortSignal.timeout(15_000) });
   // UnauthorizedError stops the client. After any other error, it tries again.
   if (response.status === 401) throw new UnauthorizedError('signed out');
   if (!response.ok) throw new Error(`cannot get a token: status ${response.status}`);

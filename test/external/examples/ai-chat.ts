@@ -62,6 +62,8 @@ export async function startExample(t: Test) {
     const page = await browser.newPage();
     page.setDefaultTimeout(120_000);
     page.on('pageerror', (error) => t.fail(`the page threw ${error.message}`));
+    // The page must repeat its first request if that fails.
+    await page.route(/\/api\/messages/, (route) => route.abort(), { times: 1 });
     await page.goto(url);
     return page;
   };

@@ -83,6 +83,16 @@ t.test('Board example', { skip: browserPath === null && 'Chromium is not install
     t.equal(await own.count(), 0, 'a user does not see their own cursor');
   });
 
+  await t.test('keeps the text of a note until the note is saved', async (t) => {
+    const page = await browser.newPage();
+    await page.routeWebSocket(/websocket/, () => {});
+    await page.goto(`http://127.0.0.1:${web}/`);
+    await page.getByLabel('Note').fill('Unsaved');
+    await page.keyboard.press('Enter');
+    t.equal(await page.getByLabel('Note').inputValue(), 'Unsaved');
+    await page.close();
+  });
+
   await t.test('removes a note, and the cursor of a user who has left', async (t) => {
     await note(ann, 'Ship').getByLabel('Remove').click();
     await note(bob, 'Ship').waitFor({ state: 'detached' });

@@ -36,6 +36,8 @@ t.test('market-data: the page keeps up on a slow link, and is current after it w
   const page = await browser.newPage();
   const errors = [];
   page.on('pageerror', (error) => errors.push(error));
+  // The page must repeat its first request if that fails.
+  await page.route(/\/symbols/, (route) => route.abort(), { times: 1 });
   await page.goto(`${example.backend}/?server=ws://${link.address}`);
   const showsPricesAfter = (time: number) =>
     page.waitForFunction((time) => {

@@ -46,6 +46,8 @@ t.test('Messenger example: archives every message, and notifies exactly the unre
     const page = await device.newPage();
     page.setDefaultTimeout(120_000);
     page.on('pageerror', (error) => t.fail(`the page threw ${error.message}`));
+    // The page must repeat its first request if that fails.
+    if (node === 1) await page.route(/\/login/, (route) => route.abort(), { times: 1 });
     await page.goto(`${url}/?${new URLSearchParams({ user, room, node })}`);
     await page.getByText(`${user} in ${room}`).waitFor();
     return page;

@@ -257,6 +257,8 @@ t.test(
       Promise.all([ann, bob].map((page) => page.getByText(text, { exact: true }).first().waitFor()));
     // The clocks of the browsers are decades behind, and are paused like those of the nodes.
     for (const page of [ann, bob]) await page.clock.setFixedTime(0);
+    // The page must repeat its first request if that fails.
+    await ann.route(/\/login/, (route) => route.abort(), { times: 1 });
     await ann.goto(backend.url);
     await bob.goto(backend.url + (await ann.getByText('Bid as Bob').getAttribute('href')));
     await bothShow('This lot has not been opened yet.');

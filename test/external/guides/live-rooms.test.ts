@@ -65,6 +65,7 @@ t.test('Live room: a guest logs in, takes part, reconnects and is banned', { ski
 
   await viewer.getByLabel('Your name').fill('Bob');
   await press(viewer, 'Log in');
+  await viewer.waitForURL(/name=Bob/);
   await viewer.setViewportSize({ width: 360, height: 640 });
   const [first, last] = await viewer.evaluate(() => {
     document.querySelector('#likes').textContent = '123,456';
@@ -73,6 +74,15 @@ t.test('Live room: a guest logs in, takes part, reconnects and is banned', { ski
   t.ok(first.top === last.top && last.right <= 360, 'the gift buttons fit into one row on a phone');
   await press(viewer, 'Send a gem');
   await shows(host, 'Bob sent a gem');
+  await viewer.route(/\/gifts/, (route) => route.fetch().then(() => route.abort()), { times: 1 });
+  await press(viewer, 'Send a star');
+  await viewer.getByText('not confirmed').waitFor();
+  const retried = viewer.waitForResponse(/\/gifts/);
+  await press(viewer, 'Send a star');
+  await retried;
+  await press(viewer, 'Send a crown');
+  await shows(host, 'Bob sent a crown');
+  t.equal(await host.getByText('Bob sent a star').count(), 1, 'a gift whose response was lost is not sent twice');
   await viewer.getByLabel('Your comment').fill('<b>Goal</b>');
   await press(viewer, 'Send');
   await press(host, 'Host tools');
