@@ -33,7 +33,7 @@ import { allowsAllIfUnset } from './validation/blank-settings.js';
 import { crossValidate } from './validation/cross-validation.js';
 import { originWarnings } from './validation/origin-warnings.js';
 import { quoteWarnings } from './validation/quote-warnings.js';
-import { checkTokenKeys, hasTokenKey, isTokenKey } from './validation/token-keys.js';
+import { checkTokenKeys, containsKey, isTokenKey } from './validation/token-keys.js';
 import { protectionProblem } from './validation/variable-guards.js';
 
 export type { DeepPartial } from './sources/settings.js';
@@ -279,7 +279,7 @@ class Layers {
     const isInEnvironment = Object.keys(this.env).some(
       (name) => name.startsWith(PREFIX) && readVariable(this.env, name) && isTokenKey(pathOfVariable(name) ?? []),
     );
-    return isTokenKey(path) && !isInEnvironment && !hasTokenKey(this.valueAt(['clients', 'token']));
+    return isTokenKey(path) && !isInEnvironment && !containsKey(this.valueAt(['clients', 'token']));
   }
 
   private addTree(given: object, source: string, expands: (text: string) => boolean): void {

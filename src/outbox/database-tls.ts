@@ -52,7 +52,7 @@ function fileProblem(file: string): string | null {
 
 /**
  * Returns the reason as a string if the URL's parameters are invalid. An unusable environment variable only causes a warning,
- * because release 0.12.0 ignored it.
+ * because it may be meant for another program.
  */
 export function readTlsSettings(parameters: Values, env: Values): TlsSettings | string {
   const warnings: string[] = [];
@@ -78,7 +78,7 @@ export function readTlsSettings(parameters: Values, env: Values): TlsSettings | 
     ].join('; ');
   if (rootCert === undefined && mode === 'require' && parameters.sslnegotiation === 'direct')
     warnings.push(
-      'sslmode=require does not verify the server, although release 0.13.0 did with sslnegotiation=direct; set sslmode=verify-full to verify it, or sslmode=no-verify to remove this warning',
+      'sslmode=require does not verify the server; set sslmode=verify-full to verify it, or sslmode=no-verify to remove this warning',
     );
   const cert = parameters.sslcert || variable('PGSSLCERT', fileProblem);
   const key = parameters.sslkey || variable('PGSSLKEY', fileProblem);
@@ -86,8 +86,8 @@ export function readTlsSettings(parameters: Values, env: Values): TlsSettings | 
 }
 
 /**
- * Several settings select `verify-full` although psql would verify less. They have that meaning in pg, and so in release 0.12.0, and
- * an upgrade must not turn verification off.
+ * Several settings select `verify-full` although psql would verify less. They have that meaning in pg, and a URL
+ * that an application shares with the relay must not lose its verification.
  */
 function selectMode(parameters: Values, PGSSLMODE?: string, rootCert?: string): { mode: string; source: string } {
   const verifying = (source: string) => ({ mode: 'verify-full', source });

@@ -221,13 +221,13 @@ t.test('secret files: the encoding and surrounding blank lines are not part of t
   });
 });
 
-t.test('secret files: the cluster secret is also accepted as release 0.1.0 read it', async (t) => {
+t.test('secret files: the cluster secret can be a file of random bytes', async (t) => {
   const read = (content: string | Buffer) => {
     writeFileSync(join(folder, 'secret'), content);
     const { secret, previousSecret } = load('cluster: { secretFile: secret }').cluster;
     return [secret, previousSecret];
   };
   t.strictSame(read('abc\n'), ['abc', '']);
-  t.strictSame(read('abc\n\n'), ['abc', 'abc\n']);
+  t.strictSame(read('abc\n\n'), ['abc', '']);
   t.strictSame(read(Buffer.from([0x61, 0xe9, 0x62])), ['a\ufffdb', '']);
 });

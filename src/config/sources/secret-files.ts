@@ -28,8 +28,7 @@ export function readSecretFiles(value: unknown, path: readonly string[], context
       }
       try {
         const bytes = readFileSync(file);
-        if (path.join('.') === 'cluster') readClusterSecret(group, name, bytes);
-        else group[name] = decodeSecret(bytes);
+        group[name] = path.join('.') === 'cluster' ? decodeClusterSecret(bytes) : decodeSecret(bytes);
         // An empty file usually means that the secret has not been written yet.
         if (group[name] === '' && !name.startsWith('previous')) throw new Error('it is empty');
       } catch (error) {
@@ -44,19 +43,13 @@ export function readSecretFiles(value: unknown, path: readonly string[], context
   }
 }
 
-/**
- * Release 0.1.0 read the file as UTF-8 and removed one line break, which worked if all nodes had the same file. That reading is
- * also accepted, so that such a cluster can be upgraded one node at a time. It is the only reading of a file of random bytes.
- */
-function readClusterSecret(cluster: Tree, name: string, bytes: Buffer): void {
-  const former = bytes.toString('utf8').replace(/^\ufeff|\r?\n$/g, '');
+/** A file of random bytes is also a valid cluster secret. All nodes decode it to the same text. */
+function decodeClusterSecret(bytes: Buffer): string {
   try {
-    cluster[name] = decodeSecret(bytes);
+    return decodeSecret(bytes);
   } catch {
-    cluster[name] = former;
+    return new TextDecoder().decode(bytes).replace(/\r?\n$/, '');
   }
-  if (name === 'secret' && cluster.secret !== former && !cluster.previousSecret && !cluster.previousSecretFile)
-    cluster.previousSecret = former;
 }
 
 /** The secret itself is sometimes written where its file name belongs, so only text that looks like a path is shown. */

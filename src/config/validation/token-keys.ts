@@ -8,7 +8,7 @@ export function isTokenKey(path: readonly string[]): boolean {
   return path.length === 3 && path[0] === 'clients' && path[1] === 'token' && SETTINGS.includes(path[2]);
 }
 
-export function hasTokenKey(token: unknown): boolean {
+export function containsKey(token: unknown): boolean {
   return SETTINGS.some((name) => (token as Record<string, unknown> | null | undefined)?.[name]);
 }
 
@@ -18,7 +18,7 @@ export function checkTokenKeys(
   sourceOf: (path: string) => string,
   report: (path: readonly string[], text: string) => void,
 ): void {
-  const hasKey = hasTokenKey(token);
+  const hasKey = containsKey(token);
   // The output of `lumesh config print` lists all key files as "", and it must stay a valid configuration.
   const sources = new Set(KEY_FILES.map((name) => sourceOf(`clients.token.${name}`)));
   const isPrinted = KEY_FILES.every((name) => token[name] === '') && sources.size === 1;

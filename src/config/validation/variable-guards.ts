@@ -3,7 +3,7 @@ import { distance, type Problem } from '../errors.js';
 import type { Config, ServerConfig } from '../schema.js';
 import type { UnknownVariable } from '../sources/unknown-variables.js';
 import { isLoopback } from './cross-validation.js';
-import { hasTokenKey } from './token-keys.js';
+import { containsKey } from './token-keys.js';
 
 /** Describes the protection that is missing, if any. */
 type Guard = (config: Config) => string | undefined;
@@ -37,7 +37,7 @@ function hasKeys({ protocol, options }: ServerConfig, clients: Config['clients']
   if (protocol === 'pusher') return true;
   if (options.some(({ name, value }) => /^token_(hmac_secret|\w+_public_key|jwks_url)$/.test(name) && value))
     return true;
-  return hasTokenKey(clients.token) && !options.some(({ name, value }) => name === 'inherit_clients' && !value);
+  return containsKey(clients.token) && !options.some(({ name, value }) => name === 'inherit_clients' && !value);
 }
 
 const RULE_WORDS = `ORIGIN CORS ALLOW DENY WHITELIST BLACKLIST BLOCKLIST TRUSTED RESTRICT ACL ACCESS ROLE ROLES PERMISSION

@@ -81,13 +81,13 @@ export interface DecodedWrite extends MapHeaders, WriteOptions {
 
 export const isMapWrite = (headers: string): boolean => headers.startsWith(WRITE_PREFIX);
 
-/** The options are a line of JSON before the mark. With `ifContains`, an empty line precedes them, which readers skip. */
+/** The options are a line of JSON before the mark. */
 export function encodeMapWrite(only: KeyCondition, mark: MapMark, headers?: string, options?: WriteOptions): string {
   const line = options === undefined ? '' : `${JSON.stringify(options)}\n`;
-  const emptyLine = options?.ifContains === undefined ? '' : '\n';
-  return `${WRITE_PREFIX}${only} ${emptyLine}${line}${encodeMapHeaders(mark, headers)}`;
+  return `${WRITE_PREFIX}${only} ${line}${encodeMapHeaders(mark, headers)}`;
 }
 
+/** Release 0.16.0 can send an empty line before the options. */
 export function decodeMapWrite(text: string): DecodedWrite | null {
   const optionsAt = text.indexOf(' ', WRITE_PREFIX.length) + 1;
   const markAt = text.startsWith(PREFIX, optionsAt) ? optionsAt : text.indexOf('\n', optionsAt + 1) + 1;

@@ -268,7 +268,7 @@ export const DROPS: Readonly<Record<string, Drop>> = {
   },
   consumer_missed: {
     what: 'Retention or a purge removed a message before a backend consumer acknowledged it.',
-    cure: 'Find the cause in `lumesh events`. For retention, add workers, raise `size` or `ttlSeconds`, or set `whenFull: refuse` in the history rule.',
+    cure: 'Find the cause in `lumesh events`. For retention, add workers, raise `size` or `ttlSeconds`, or remove any `whenFull: drop` from the history rule.',
   },
   ack_notices_full: {
     what: 'A shared subscription was not notified of an acknowledgement, because 65,536 such notices were waiting.',
@@ -276,7 +276,7 @@ export const DROPS: Readonly<Record<string, Drop>> = {
   },
   forward_missed: {
     what: 'Retention removed a message before a forwarding rule had copied it.',
-    cure: 'Check that the target accepts messages. Raise `size` or `ttlSeconds` of the source, or set `whenFull: refuse`.',
+    cure: 'Check that the target accepts messages. Raise `size` or `ttlSeconds` of the source, or remove any `whenFull: drop`.',
   },
   forward_cancelled: {
     what: 'A message was still waiting to be forwarded when its rule was removed.',
