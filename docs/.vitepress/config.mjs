@@ -102,9 +102,8 @@ export default {
         'upgrading',
         'upgrade-notes',
         'troubleshooting',
-        'storage-recovery',
         'backups',
-        'restore',
+        'storage-recovery',
         'export',
       ]),
       {
@@ -118,6 +117,7 @@ export default {
             'cli',
             'metrics',
             'limits',
+            'process-limits',
             'errors',
             'interfaces',
             'proxy-details',

@@ -1,4 +1,4 @@
-/** Follows the steps for copies of stopped nodes in docs/backups.md and docs/restore.md on a cluster of real processes. */
+/** Follows the steps for copies of stopped nodes in docs/storage-recovery.md on a cluster of real processes. */
 import { execFile } from 'node:child_process';
 import { readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,11 +11,7 @@ const run = promisify(execFile);
 
 /** Runs the guide's code block that begins with `start`, with the given paths in place of the examples. */
 function follow(start: string, directory: string, backup: string): Promise<unknown> {
-  const pages = ['backups', 'restore'].map((page) =>
-    readFileSync(new URL(`../../../docs/${page}.md`, import.meta.url)),
-  );
-  const block = pages
-    .join('')
+  const block = readFileSync(new URL('../../../docs/storage-recovery.md', import.meta.url), 'utf8')
     .split(/```(?:sh\n)?/)
     .find((text) => text.startsWith(start))!;
   const script = block.replaceAll('/var/lib/lumesh', '"$1"').replaceAll('/backup/node-1', '"$2"');

@@ -42,7 +42,7 @@ t.test(
   },
 );
 
-t.test('sharesOf: returns the numbers in docs/sizing.md', async (t) => {
+t.test('sharesOf: returns the numbers in docs/reference/process-limits.md', async (t) => {
   t.match([512, 4096, 65_536].map(sharesOf), [
     { clients: 320, api: 384 },
     { clients: 3808, api: 3904 },

@@ -10,13 +10,13 @@ import type { VerificationListener } from '../progress.js';
 import { type StoreSummary, type Verification, verifyStore } from '../verify.js';
 import type { ClusterBackup, Manifest } from './manifest.js';
 
-/** Names the last resort for a backup with a damaged store. */
+/** Returns the advice for restoring a cluster from a backup with a damaged store. */
 export function lastResort({ path, manifest: { stores } }: ClusterBackup): string {
   const steps =
     stores.length === 1
       ? `run lumesh storage repair ${join(path, stores[0].folder)} TARGET --replicas-lost, restore ${stores[0].node} from TARGET, and forget the other nodes`
       : 'restore the nodes whose stores are intact, and start the others with empty directories';
-  return `if there is no intact backup, ${steps} (see "The only backup is damaged" in docs/restore.md)`;
+  return `if there is no intact backup, ${steps} (see "The only backup is damaged" in docs/storage-recovery.md)`;
 }
 
 /** Runs all checks of a restore. `damage` is the first problem, or null. Rejects with a StorageError if it cannot read. */

@@ -14,7 +14,7 @@ import type { NodeProcess } from '../../../processes/process.js';
 import { temporaryDirectory } from '../../../support/directories.js';
 import { MAIN, NODE } from '../../../support/program.js';
 
-const RUNBOOK = readFileSync(new URL('../../../../docs/restore.md', import.meta.url), 'utf8');
+const RUNBOOK = readFileSync(new URL('../../../../docs/backups.md', import.meta.url), 'utf8');
 
 /** The variables with which the runbook starts the restored nodes. */
 export const RUNBOOK_VARIABLES: Record<string, string> = Object.fromEntries(

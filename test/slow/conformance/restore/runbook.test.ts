@@ -1,4 +1,4 @@
-/** A drill of docs/restore.md. One backup is restored three times: without precautions, by the runbook, and into staging. */
+/** A drill of docs/backups.md. One backup is restored three times: without precautions, by the runbook, and into staging. */
 import { cpSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
