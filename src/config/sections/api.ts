@@ -59,7 +59,7 @@ export const api = z.strictObject({
     { default: false },
   ),
   redisDisconnectOnGap: z.enum(['loss', 'history', 'always', 'never']).default('loss').meta({
-    doc: 'When to close the connection of a Redis subscriber that may have missed messages, which is the only notice that the protocol allows. `loss` closes it if its own channels are affected, `history` only if those have history, and `always` also whenever a node restarts after a crash or returns from a partition.',
+    doc: 'When to close the connection of a Redis subscriber that may have missed messages, which is the only notice that the protocol allows. `loss` closes it if one of its channels is affected. `history` closes it only if that channel has history. `always` also closes it whenever a node restarts after a crash or returns from a partition.',
   }),
   redisPublishToAllNodes: flag(
     'Send every Redis PUBLISH to all nodes, as Redis Cluster does, instead of only to nodes with a confirmed subscriber. Enable it for clients that do not wait for the reply to SUBSCRIBE, such as Django Channels. Traffic between nodes then grows with the number of nodes.',

@@ -86,7 +86,7 @@ export const clients = z
       'Channels that clients may subscribe to. `*` matches any characters, `{user}` is the user ID, and `{claims.NAME}` is a claim of the token. Required with a token key or a connect proxy. Unset: your script decides, and the bundled scripts serve only this machine.',
     ),
     publish: patterns(
-      'Channels that clients may publish to, written like `subscribe`. Unset: none, except on a WebSocket or TCP listener without a key or subscribe rule whose `bind` is loopback.',
+      'Channels that clients may publish to, written like `subscribe`. Unset: none. As an exception, a WebSocket or TCP listener on loopback allows all channels if it has no token key and no subscribe rule.',
     ),
     mapWrite: patterns(
       'Maps that clients may write to, written like `subscribe`. The client must also be subscribed, and `history[].map.clients` must allow the write. Unset: all such maps.',
