@@ -44,7 +44,7 @@ export function centrifugoDenial(
     if (booleanOption(access.options, 'client_publish')) return null;
     return allowed ? 'the option client_publish is off' : 'clients.publish is not set';
   }
-  // Without a rule, only a local trial allows channels that do not name the user.
+  // Without a rule, a listener that is not a local trial allows only channels that list their users after `#`.
   if (allowed === null && access.state !== 'local trial' && !channel.includes('#'))
     return 'clients.subscribe is not set';
   return conventionDenial(channel, client.user);

@@ -35,7 +35,7 @@ export class ClientAccess {
   readonly rejections: RejectionLog;
   /** While this returns true, every subscribe and publish is denied. */
   isSuspended: () => boolean = () => false;
-  /** Follows the options and the running version of the listener's script. */
+  /** Updated whenever the listener's options or its script change. */
   state: ListenerState = 'local trial';
   /** Null unless the running version of the listener's script has called `access.enforce`. */
   login: LoginMode | null = null;

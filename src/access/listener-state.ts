@@ -27,7 +27,10 @@ export function listenerState(facts: ListenerFacts, options: ListenerOptions, us
   return decidesItself(facts, usage) ? 'script' : 'local trial';
 }
 
-/** Pusher's apps and the `read` lists of streams are the rules of those protocols. */
+/**
+ * Returns true if the settings decide which channels clients can read. Pusher's apps and the `read` lists of streams count
+ * as rules.
+ */
 export function hasSubscribeRule(protocol: ServerConfig['protocol'], options: ListenerOptions): boolean {
   if (protocol === 'pusher' || protocol === 'durable-streams' || options.has('subscribe')) return true;
   return protocol === 'centrifuge' && hasUnscopedProxy(options, 'subscribe');
@@ -58,11 +61,12 @@ export function hasUnscopedProxy(options: ListenerOptions, kind: 'subscribe' | '
 /** Returns false for the bundled scripts and their edited copies, which allow every channel that no rule denies. */
 function decidesItself({ protocol, isLoopback }: ListenerFacts, usage: ScriptUsage): boolean {
   const { sources, optionsRead, callbacks } = usage;
-  // Early versions of access.lua read the rule themselves. A user's unrelated module of that name does not.
+  // Early versions of access.lua are recognized by reading the `subscribe` option, which an unrelated module of that name
+  // does not do.
   if (usage.usesAccessModule || (sources.has('access.lua') && optionsRead.has('subscribe'))) return false;
   if (protocol !== 'centrifuge') return true;
   const [entry = ''] = sources.values();
   if (sources.has('proxies.lua') || optionsRead.has('client_publish') || isReleased(entry)) return false;
-  // A script without these callbacks opens no channel. On loopback, its clients may subscribe as in a trial.
+  // A script without these callbacks grants no channel itself. On loopback, its listener is therefore a local trial.
   return !isLoopback || callbacks.includes('on_connect') || callbacks.includes('on_subscribe');
 }

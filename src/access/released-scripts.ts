@@ -82,7 +82,7 @@ interface ScriptSources {
 
 export const isReleased = (lua: string): boolean => RELEASED_SCRIPTS.has(fingerprint(lua));
 
-/** Also recognizes the modules of the Centrifugo script. */
+/** Like `isReleased`, but also recognizes the modules of the Centrifugo script. */
 export const isBundled = (lua: string): boolean => isReleased(lua) || DEFAULT_CENTRIFUGE_FILES.has(fingerprint(lua));
 
 /** Returns true if the script or one of its modules differs from the bundled ones. */

@@ -199,7 +199,10 @@ function unreadUserLimit({ options, usage: { optionsRead }, code }: CheckedScrip
   return [{ text, opensAccess: Boolean(options.get('subscribe_proxy')?.value) }];
 }
 
-/** The node cannot tell whether a user's script checks every call, so it must make the checks itself. */
+/**
+ * Requires `access.enforce` if a token key or rule applies, because the node cannot tell whether a script checks every
+ * call.
+ */
 function missingEnforce({ protocol, options, usage }: CheckedScript): Omission[] {
   if (usage.login !== null || (protocol !== 'websocket' && protocol !== 'socket')) return [];
   const [option] = [...KEY_OPTIONS, ...RULE_OPTIONS].flatMap((name) => activeOption(options, name) ?? []);
@@ -210,7 +213,10 @@ function missingEnforce({ protocol, options, usage }: CheckedScript): Omission[]
   return [{ text, opensAccess: true }];
 }
 
-/** A script that relies on the setting would admit everyone without it, so the text states that condition. */
+/**
+ * Returns the advice for turning the setting off. It states its condition, because a script that relies on the setting
+ * would then admit everyone.
+ */
 const exemption = ({ inherited }: ListenerOption): string =>
   `Only if the script needs neither this setting nor the access module, ${inherited ? 'set the listener option inherit_clients to false' : 'remove the option'} instead`;
 
@@ -221,7 +227,10 @@ function unusedKey({ protocol, options, usage, code }: CheckedScript): Omission[
   );
 }
 
-/** A script on loopback may expect the subscriptions of a trial, but its own login shows that it has real users. */
+/**
+ * Warns about a Centrifugo script on loopback that has its own login but no `on_subscribe`. The login shows that it has
+ * real users, so the listener is not a local trial, and it refuses their subscribes.
+ */
 function unreachableChannels(script: CheckedScript): Omission[] {
   const { protocol, isLoopback, options, usage } = script;
   if (protocol !== 'centrifuge' || !isLoopback || usage.callbacks.includes('on_subscribe')) return [];

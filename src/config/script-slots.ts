@@ -8,7 +8,7 @@ export interface ScriptSlot {
   readonly setting: string;
   /** The listener's settings, with the protocol and entry of this script. */
   readonly server: ServerConfig;
-  /** True if the listener has two scripts, and the configuration does not name the other one. */
+  /** True if the listener has two scripts, and the other one is a default that the configuration does not name. */
   readonly hasDefaultSibling: boolean;
 }
 

@@ -93,11 +93,17 @@ export interface ReplayPacing {
   suspend(): void;
 }
 
-/** Messages that cannot be recovered. All affected subscribers get the same object, so that a script's `on_gap` runs once. */
+/**
+ * Describes a loss of messages that cannot be recovered. All affected subscribers get the same object, so that a script's
+ * `on_gap` runs once.
+ */
 export interface Loss {
   /** Null if the channel is unknown or the subscription is a pattern. */
   readonly channel: string | null;
-  /** If true, the subscribers that track a position or have `Subscriber.gap` were notified at once. */
+  /**
+   * True for a channel with history. Subscribers that track a position or have `Subscriber.gap` have then been notified
+   * already.
+   */
   readonly hasHistory: boolean;
 }
 
@@ -140,8 +146,8 @@ export interface Subscriber {
    */
   gap?(channel: string | null): void;
   /**
-   * Like `gap`, for subscribers whose notice causes a reconnect or a reload. The calls are paced, and made only if there is
-   * evidence that the subscription `name` has missed a message, which a peer's crash is not.
+   * Like `gap`, for subscribers whose notice causes a reconnect or a reload. The calls are rate-limited, and made only if
+   * there is evidence that the subscription `name` has missed a message. A peer's crash alone is not enough.
    */
   missed?(name: string, loss: Loss): void;
   /** Called when the node removes a subscription. Subscriptions of named consumers use `ConsumerOptions.notify` instead. */

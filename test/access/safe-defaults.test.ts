@@ -149,7 +149,7 @@ t.test('config check: warns about a key or a subscription that a script leaves w
     t.match(await checkScripts(load(yaml)), { problems: [], warnings: [warning] });
 });
 
-t.test('config print: its output makes no choice that the configuration did not make', async (t) => {
+t.test('config print: omits the defaults of settings that a node requires explicitly', async (t) => {
   for (const [settings, paths] of [
     [{}, []],
     [
@@ -242,16 +242,19 @@ t.test('Reload: a rule ends a trial, and clients.insecure applies to the next cl
   t.match(await local.request({ op: 'publish', channel: 'a', data: 1 }), { code: 'forbidden' });
 });
 
-t.test('Reload: a script that decided for itself cannot become a trial, and a trial cannot be bypassed', async (t) => {
-  const own = await loadScript(t, 'function on_handshake() end');
-  own.write('entry.lua', bundled('entry.websocket.lua'));
-  own.script.reload();
-  t.match(own.script.about().refused, /clients\.subscribe, which is not set/);
-  const shared = await loadScript(t, bundled('entry.websocket.lua'), { hasDefaultSibling: true });
-  shared.write('entry.lua', 'function on_handshake() return false end');
-  shared.script.reload();
-  t.match(shared.script.about().refused, /set centrifugeEntry/);
-});
+t.test(
+  'Reload: a listener with a deciding script cannot become a local trial, and a trial cannot be bypassed',
+  async (t) => {
+    const own = await loadScript(t, 'function on_handshake() end');
+    own.write('entry.lua', bundled('entry.websocket.lua'));
+    own.script.reload();
+    t.match(own.script.about().refused, /clients\.subscribe, which is not set/);
+    const shared = await loadScript(t, bundled('entry.websocket.lua'), { hasDefaultSibling: true });
+    shared.write('entry.lua', 'function on_handshake() return false end');
+    shared.script.reload();
+    t.match(shared.script.about().refused, /set centrifugeEntry/);
+  },
+);
 
 t.test('Script that loads the access module in a callback: gets no channel without a rule', async (t) => {
   const { run } = await loadScript(t, 'function on_message(msg) mix.connection():send((load(msg.data)())) end');

@@ -460,7 +460,7 @@ export class Client implements Expirable, TimerEntry {
   unsubscribed(channel: string): void {
     this.deps.subscriptions.interrupt(this, channel);
   }
-  /** `CentrifugeAdapter.missed` has already handled a channel with history. */
+  /** Interrupts a subscription without history. `CentrifugeAdapter.missed` has already handled those with history. */
   missed(channel: string, { hasHistory }: Loss): void {
     if (!hasHistory) this.deps.subscriptions.interrupt(this, channel);
   }

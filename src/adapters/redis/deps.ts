@@ -15,7 +15,7 @@ export interface Mesh extends Pick<FullMesh, 'nodeId' | 'publish' | 'subscriptio
   isJoining(): boolean;
   /** Returns true if a gap on this channel or pattern must close the subscriber's connection. */
   disconnectsOnGap(name: string): boolean;
-  /** Returns true if a known loss on channels without history must close it. */
+  /** Returns true if a subscriber is disconnected after it has missed messages of a channel without history. */
   disconnectsOnLoss(): boolean;
   /** Returns the number of channels with subscribers on this node. */
   channelCount(): number;

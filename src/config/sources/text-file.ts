@@ -9,7 +9,7 @@ export function decodeText(bytes: Buffer): string {
   if (encoding === 'utf-8' && !isUtf8(bytes))
     throw new Error(`line ${firstInvalidLine(bytes)} is not valid UTF-8; save the file as UTF-8`);
   const text = decodeOrNull(bytes, encoding);
-  // UTF-32 decodes to zeros.
+  // A UTF-32 file that is decoded as UTF-16 contains NUL characters.
   if (text === null || (encoding !== 'utf-8' && text.includes('\0')))
     throw new Error('it is neither valid UTF-8 nor valid UTF-16; save the file as UTF-8');
   // Some tools add a second mark, and TextDecoder removes only one.

@@ -117,14 +117,17 @@ export interface DurableBatch {
   /** The sender's replicas of channels that the receiver leads. `hasReported` marks the last batch of them. */
   readonly reports: readonly ReplicaSummary[];
   readonly hasReported: boolean;
-  /** The sender has reported all channels up to this name. It is empty if it has not advanced. */
+  /** The sender has reported all channels up to this name. It is empty if that point has not advanced. */
   readonly reportedUpTo: string;
-  /** The sender has dealt with the reports up to this name, so it can take more. */
+  /** The sender has processed the receiver's reports up to this channel name, so the receiver can send more. */
   readonly reviewedUpTo: string;
   /** Channels whose reports the sender needs at once, and the reports that the receiver asked for. */
   readonly queries: readonly string[];
   readonly answers: readonly ReplicaSummary[];
-  /** Digests that stand for reports, and the `upTo` of the receiver's digests whose reports the sender needs. */
+  /**
+   * `digests` are sent in place of ranges of reports. `wanted` requests the full reports behind some of the receiver's
+   * digests, each identified by its `upTo`.
+   */
   readonly digests: readonly ReportDigest[];
   readonly wanted: readonly string[];
 }

@@ -25,11 +25,12 @@ export class Gaps {
   }
 
   /**
-   * Reports that messages from `peer` (null: any publisher) may have been missed. Of the clients, a gap without a channel reaches
-   * only those with a pattern on channels with history. The peer's loss report selects the others that may be affected.
+   * Reports that messages from `peer` (null: any publisher) may have been missed. If `channel` is null, the only clients
+   * that are notified are those with a pattern on channels with history. The peer's loss report later selects the other
+   * affected clients.
    *
-   * Pass `isLoss: false` if the gap is no evidence that a connected client has missed a message. It then reaches only scripts,
-   * backends and the clients that track a position.
+   * Pass `isLoss: false` if the gap does not show that a connected client has missed a message. It then reaches only
+   * scripts, backends and the clients that track a position.
    */
   raise(channel: string | null, peer: Peer | null, why: string, { isLoss = true } = {}): void {
     if (peer !== null) {

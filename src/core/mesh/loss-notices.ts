@@ -45,12 +45,12 @@ export class LossNotices {
     const local = this.parts.channels.find(name)?.localSubscribers;
     if (!local || isInternalChannel(name)) return;
     for (const subscriber of local.all()) {
-      // The guarantee begins when the subscribe is confirmed.
+      // Skip a subscribe that is not confirmed yet, because the delivery guarantee begins with the confirmation.
       if (subscriber.missed === undefined || local.waits?.get(subscriber)?.[0].fresh) continue;
       const losses = this.waiting.get(subscriber) ?? new Map<string, Loss>();
       this.waiting.set(subscriber, losses);
       if (!losses.has(name)) this.count++;
-      // Some subscribers ignore a loss on channels with history, so it must not replace another one.
+      // A loss with `hasHistory` must not replace one without it, because some subscribers ignore the first kind.
       if (!losses.has(name) || !loss.hasHistory) losses.set(name, loss);
       this.start();
     }
@@ -69,7 +69,10 @@ export class LossNotices {
     else this.parts.ports.clock.after(STEP_MS, () => this.step());
   }
 
-  /** A filter cannot tell whether it has a channel that matches a pattern, so it concerns every pattern. */
+  /**
+   * Queues notices for the channels in the filter, and for every pattern, because a filter cannot be matched against a
+   * pattern.
+   */
   private addSubscribersOf(channels: ChannelFilter): void {
     const ofPatterns: Loss = { channel: null, hasHistory: false };
     const before = this.count;

@@ -151,7 +151,8 @@ export class PeerLifecycle {
       if (this.parts.lostInstances.hasSaidGoodbye(member)) return;
       this.parts.history?.leaderLost({ wasLeaving: how === 'left' || member.role === 'leaving' });
     };
-    // A process that only starts a new generation also replaces its record.
+    // A replaced record does not prove a restart, because a running process also replaces its record when it starts a new
+    // generation.
     const hasRestarted = how === 'replaced' && !this.parts.peers.find(member.nodeId)?.is(member);
     if (hasRestarted && !this.parts.lostInstances.hasSaidGoodbye(member)) this.gaps.leaderReplaced();
     else if (how === 'dead') check();

@@ -14,19 +14,22 @@ import { CLOCK_DRIFT } from './lease-grants.js';
 
 /** Maximum number of processes remembered, equal to the tombstone limit. A forgotten one is treated as a new one. */
 const MAX_PROCESSES = 4096;
-/** Separates the stamps of two events if the clock has not advanced between them. */
+/** The amount by which `stamp` advances if the clock has not, so that any two events have an order. */
 const MIN_STEP_MS = 0.0001;
 const NEVER = Number.POSITIVE_INFINITY;
 
-/** A process that has been a recipient of this node's publishes. Times are stamps. */
+/** The state of a peer's process that has received this node's publishes. Its times are on the scale of `stamp`. */
 interface Recipient {
-  /** It may have missed every publish after this time, and has not been told yet. */
+  /** The process may have missed every publish after this time, and has not received a report yet. */
   missesSince: number;
-  /** The channels of the unreported publishes that its queue has dropped, and those of a report that has failed. */
+  /** The channels to report because the queue to the process has dropped their publishes, or because a report has failed. */
   dropped: ChannelFilter | null;
   /** Set when a session is lost: the last time at which the process is known to have had this node in its view. */
   sawThisNodeAt: number | null;
-  /** The number of removal requests that it has answered. A retry of a request has the same number. */
+  /**
+   * The number of `removal` requests that the process has answered. It numbers the next request, so a retry has the same
+   * number.
+   */
   answers: number;
 }
 
@@ -45,9 +48,9 @@ export class LossReports {
   private lastPublishedAt = 0;
   /** All maps are keyed by instance ID. */
   private readonly recipients = new Map<number, Recipient>();
-  /** The time at which this node removed each process that has not asked for it yet. */
+  /** The time at which this node removed each process from its view, until that process asks for the time. */
   private readonly removedAt = new Map<number, number>();
-  /** The last removal that each process was told of, in case the response was lost. */
+  /** The last response to each process about its removal, which is repeated if it was lost. */
   private readonly answered = new Map<number, { readonly number: number; readonly at: number }>();
 
   constructor(
@@ -99,7 +102,7 @@ export class LossReports {
     this.misses(peer, this.stamp());
   }
 
-  /** Makes the next session ask whether the peer has removed this node since `echo`, the last canary echo of the lost one. */
+  /** Makes the next session ask whether the peer has removed this node. `echo` is the last canary echo of the lost session. */
   sessionLost({ record: { boot } }: Peer, echo: Echo | null): void {
     const recipient = this.recipients.get(boot);
     if (recipient) recipient.sawThisNodeAt ??= echo === null ? 0 : echo.at - echo.roundTripMs - this.startedAt;
@@ -120,7 +123,7 @@ export class LossReports {
       const recipient = this.recipients.get(boot) ?? { missesSince, dropped: null, sawThisNodeAt: null, answers: 0 };
       setBounded(this.recipients, boot, recipient, MAX_PROCESSES);
       if (!peer.supports(LOSS_REPORTS)) continue;
-      // A request can fail at once, and then restores these fields.
+      // Reset the fields before sending, because a request can fail synchronously and then sets them again.
       const { sawThisNodeAt, dropped, missesSince: since } = recipient;
       recipient.sawThisNodeAt = null;
       recipient.dropped = null;
@@ -131,8 +134,8 @@ export class LossReports {
   }
 
   /**
-   * The peer may have declared this node dead long before this node noticed. From then on, it has confirmed subscribes without
-   * this node, whose publishes have skipped them.
+   * Asks when the peer removed this node from its view, which can be long before this node noticed. From then on, the peer
+   * has confirmed subscribes without this node, so this node's publishes have skipped those subscribers.
    */
   private askForRemoval(peer: Peer, recipient: Recipient, earliest: number): void {
     const sentAt = this.stamp();

@@ -190,7 +190,10 @@ export class Router implements Forwarding {
     }
   }
 
-  /** Nodes outside the view miss this message. They fetch a stored one from the history (rule 19). */
+  /**
+   * Records a publish for the loss reports (rule 19). A stored message needs no report, because peers fetch it from the
+   * history.
+   */
   private recordRouted({ channel, position }: Message): void {
     if (position === undefined) this.node.lossReports.routed(channel);
   }

@@ -37,7 +37,7 @@ export interface TracePage {
   readonly last: number;
   /** The number of covered events that were sampled out or overwritten. */
   readonly omitted: number;
-  /** The number of guesses that were sampled out since the start. */
+  /** The number of guesses that `recordGuess` has skipped because of its rate limit. */
   readonly omittedGuesses: number;
   readonly hasMore: boolean;
 }

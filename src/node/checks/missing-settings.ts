@@ -134,7 +134,10 @@ function missingPrefixes({ at, server }: Listener, { sources }: Loaded): ConfigV
     .map((path) => ({ path, text }));
 }
 
-/** A Pusher listener counts if it inherits such settings, because other nodes of the cluster probably apply them. */
+/**
+ * Returns true if these options protect channels. The shared options that a Pusher listener inherits count too, although
+ * it ignores them, because other nodes of the cluster probably apply them.
+ */
 function protectsChannels(protocol: ServerConfig['protocol'], options: ListenerOptions): boolean {
   if (protocol === 'durable-streams') return false;
   if (authenticatesClients(protocol, options) || options.get('subscribe_proxy')?.value) return true;

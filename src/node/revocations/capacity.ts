@@ -15,7 +15,10 @@ export interface RevocationLimit {
 
 export const revocationCapacity = (): number => Math.floor(heapBytes() / HEAP_BYTES_PER_RECORD);
 
-/** `capacities` is by node ID. */
+/**
+ * Returns the limit of the cluster's revocation list. `capacities` maps each node ID to the number of records that fit on
+ * that node.
+ */
 export function revocationLimit(
   maxUsers: number | undefined,
   capacities: ReadonlyMap<string, number>,

@@ -1,4 +1,4 @@
-/** Keeps both revocation lists equal on all nodes. */
+/** Keeps the lists of revoked users and revoked sessions equal on all nodes. */
 import { LIST_NAMES, type ListName } from '../../access/revocation-target.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { type RevocationLimit, revocationCapacity, revocationLimit } from './capacity.js';

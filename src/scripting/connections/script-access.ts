@@ -19,7 +19,7 @@ import type { ScriptLogins } from './script-logins.js';
 
 /** Limits the warnings of one version, because a script may take the action from a client's request. */
 const MAX_UNKNOWN_ACTIONS = 10;
-/** The calls in old copies of access.lua and deadlines.lua. */
+/** Matches the removed functions that old copies of access.lua and deadlines.lua call. */
 const REMOVED_FUNCTIONS = /\b(mix\.access\.allows|host\.begin_change)\b/;
 const BECOMES_TRIAL =
   'this version leaves the decision about channels to clients.subscribe, which is not set; set it, or restart the node to serve only this machine';
@@ -110,7 +110,8 @@ export class ScriptAccess {
     const { loading } = this;
     this.loading = null;
     if (loading === null || version === null) return null;
-    // Such a script would load, and then fail every subscribe or every change of a deadline.
+    // Refuse a script that calls a removed function. It would load, and then fail every subscribe or every change of a
+    // deadline.
     for (const [name, text] of version.sources) {
       const removed = REMOVED_FUNCTIONS.exec(withoutComments(text))?.[0];
       if (removed !== undefined)
@@ -120,7 +121,8 @@ export class ScriptAccess {
     const { errors, warnings } = findUnenforcedSettings(this.facts, this.listener.options, usage);
     if (errors.length > 0) return errors[0];
     const state = listenerState(this.facts, this.listener.options, usage);
-    // The clients that the previous version admitted from other machines could otherwise read every channel.
+    // Refuse a reload that makes the listener a local trial, because the remote clients that are still connected could
+    // then read every channel.
     if (state === 'local trial' && this.listener.state === 'script') return BECOMES_TRIAL;
     for (const warning of warnings) this.log.warn(warning);
     this.listener.state = state;

@@ -32,7 +32,7 @@ export function newDeadline(at: number, json: string): StoredDeadline {
   return { at, key: `${random.slice(0, 14)}8${random.slice(15, 24)}${time}`, attempts: 0, json };
 }
 
-/** The data of a recurring deadline ends with a space. */
+/** Returns true for a recurring deadline, which is marked by a space after its JSON data. */
 export const isRecurring = ({ json }: StoredDeadline): boolean => json.endsWith(' ');
 export const withRecurrence = (json: string, recurs: boolean): string => json.trimEnd() + (recurs ? ' ' : '');
 

@@ -29,7 +29,8 @@ export function server({ options, bind }: Pick<ServerConfig, 'options' | 'bind'>
           return 1;
         },
         'mix.server.is_local'(L) {
-          // A key or rule shows that remote users reach the listener through a proxy.
+          // Return false if there is a token key or a subscribe rule, because they suggest that remote users reach the
+          // listener through a proxy.
           const { options } = access.listener;
           stack.pushBoolean(L, Number(isLoopback(bind) && !hasTokenKey(options) && !options.has('subscribe')));
           return 1;

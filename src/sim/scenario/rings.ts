@@ -16,7 +16,7 @@ export function drawRingChanges(seed: number, kind: 'memory' | 'durable'): RingC
   return {
     period: random.integer(3, 12),
     mistakeShare: random.between(0, 0.4),
-    // A single replica does not survive a lost disk.
+    // Durable channels need two replicas, because a single one does not survive a lost disk.
     minReplicas: kind === 'memory' ? 1 : 2,
   };
 }

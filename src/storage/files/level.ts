@@ -11,7 +11,10 @@ import { FlushGuard } from './flush-guard.js';
 export type Snapshot = ReturnType<Database['snapshot']>;
 export type RecordIterator = Iterator<Database, Buffer, Buffer>;
 
-/** The version in bin/leveldb-changes.js. With such a build, a snapshot is harmless. */
+/**
+ * The version of the patch in bin/leveldb-changes.js. In a build with this patch, holding a snapshot cannot damage the
+ * store.
+ */
 const PATCH_VERSION = 3;
 /** An iterator calls its snapshot's `ref` before each read, which throws once the snapshot is released. These stubs prevent that. */
 const UNCOUNTED: PropertyDescriptorMap = { ref: { value: () => undefined }, unref: { value: () => undefined } };

@@ -23,7 +23,7 @@ type Fill = (batch: RecordBatch) => Promise<void> | undefined;
 /** A write fails once it has been pending for this long. */
 const STALL_SECONDS = 30;
 
-/** Why a store gets each format. */
+/** The reason for raising a store to each format. */
 const FORMAT_CAUSES: Readonly<Record<number, string>> = {
   3: 'a channel has many consumers',
   4: 'a channel has kept messages through many restarts',

@@ -149,10 +149,10 @@ t.test('SessionManager: refuses a node that has no version in common with a memb
 const [OLD, BASELINE] = [recordOf('old', { version: '0.15.0' }), recordOf('baseline', { version: '0.16.0' })];
 const NAMES_OLD = /old runs lumesh 0.15.0, but this release needs 0.16.0 or later on all nodes/;
 
-t.test('SessionManager: a joining node stays out of a cluster until its outdated member has gone', async (t) => {
+t.test('SessionManager: a joining node stays out of a cluster until its outdated member has left', async (t) => {
   const { sessions, sent, merged, run, ready } = createManager(BASELINE);
   ready.is = false;
-  /** Dials the node of the baseline, and returns the frames that this node has sent. */
+  /** Dials a node of the previous release that answers with `response`, and returns the frames that this node has sent. */
   const dial = (response: Frame): Frame[] => {
     sessions.opened(1, 'baseline:1', 'baseline');
     sessions.received(1, 'control', [response]);

@@ -108,7 +108,7 @@ t.test(
   },
 );
 
-t.test('Loss reports: a short outage, a restart and a new node notify nobody', async (t) => {
+t.test('Loss reports: a short outage, a restart and a new node notify no client', async (t) => {
   const scene = new Scene(3).listen(0, 'a').listen(1, 'a');
   t.strictSame(scene.partition([0], [1]).send(0, 'a').send(2, 'a').run(300).settle(), []);
   scene.sim.cluster.crash(scene.site(2), false);
@@ -119,16 +119,19 @@ t.test('Loss reports: a short outage, a restart and a new node notify nobody', a
   t.strictSame(scene.ready().listen(2, 'a').settle(), []);
 });
 
-t.test('Loss reports: a node that has started on the other side of a partition reports and is told', async (t) => {
-  const scene = new Scene(3).listen(0, 'a', 'b');
-  scene.sim.cluster.crash(scene.site(2), false);
-  scene
-    .partition([0], [1, 2])
-    .run(8000)
-    .sim.cluster.start(scene.site(2), [scene.site(1)]);
-  scene.until('n3 is ready', () => scene.node(2).mesh.phase === 'ready');
-  t.strictSame(scene.listen(2, 'c', 'd').send(2, 'a').send(0, 'c').settle(), ['a on n1', 'c on n3']);
-});
+t.test(
+  'Loss reports: a node that has started on the other side of a partition sends and receives a report',
+  async (t) => {
+    const scene = new Scene(3).listen(0, 'a', 'b');
+    scene.sim.cluster.crash(scene.site(2), false);
+    scene
+      .partition([0], [1, 2])
+      .run(8000)
+      .sim.cluster.start(scene.site(2), [scene.site(1)]);
+    scene.until('n3 is ready', () => scene.node(2).mesh.phase === 'ready');
+    t.strictSame(scene.listen(2, 'c', 'd').send(2, 'a').send(0, 'c').settle(), ['a on n1', 'c on n3']);
+  },
+);
 
 for (const count of [5, 100])
   t.test(
@@ -160,7 +163,7 @@ t.test('Loss reports: a report that fails is repeated', async (t) => {
   t.equal(requests(), 2);
 });
 
-t.test('Loss reports: a link that breaks twice without a loss notifies nobody', async (t) => {
+t.test('Loss reports: a link that breaks twice without a loss notifies no client', async (t) => {
   const scene = new Scene().listen(0, 'a');
   const reset = () => scene.sim.cluster.reset(scene.site(0), scene.site(1));
   const session = () => scene.node(1).mesh.components.peers.find('n1')!.session;

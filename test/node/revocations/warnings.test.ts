@@ -1,4 +1,4 @@
-/** A revocation outlasts the tokens of offline users, and its response says if it may end early or covers nobody. */
+/** A revocation outlasts the tokens of offline users, and its response says if it may end early or matches no user. */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';

@@ -57,7 +57,7 @@ export class ChannelReceiver {
   private reading = false;
   /** True if a check was requested after the read in flight had been sent. */
   private isCheckDue = false;
-  /** True from a check, which follows a failure between nodes, until a read has shown what this node has missed. */
+  /** Set when a failure between nodes triggers a check, and cleared once a read has shown what this node has missed. */
   private mayHaveMissed = false;
   /** While the position is unknown, the offset up to which this node may have missed messages without being able to check. */
   private uncheckedUpTo = 0;

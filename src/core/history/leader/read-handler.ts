@@ -31,7 +31,10 @@ export const READ_REFUSED: ReadReply = {
   entries: [],
 };
 
-/** The reply to a purge of a name with `*` that has no messages. A valid frame needs an epoch. */
+/**
+ * The reply to a purge of a name that has `*` and no messages. It has an empty epoch, because a frame without any is
+ * invalid.
+ */
 export const NOTHING_PURGED: ReadReply = {
   ...READ_REFUSED,
   outcome: 'ok',

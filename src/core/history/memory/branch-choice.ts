@@ -24,7 +24,7 @@ export const isUnusedBeside = (log: LogRange, other: LogRange): boolean =>
 export const areRelated = (a: LogRange, b: LogRange): boolean =>
   a.epochHistory.some(({ epoch }) => epochIndex(b.epochHistory, epoch) >= 0);
 
-/** Returns the log's age for a frame. In protocol version 4, 0 means unknown. */
+/** Returns the log's age for a frame. It is at least 1, because 0 means unknown in protocol version 4. */
 export const logAgeOf = ({ createdAt }: ChannelLog, now: number): number => Math.max(1, Math.round(now - createdAt));
 
 /** Returns true if `log` was created although `other` already existed, and `other` still has entries. */

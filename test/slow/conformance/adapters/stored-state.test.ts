@@ -42,7 +42,7 @@ async function observe(t: Test, name: string, channel: string, options: Subscrib
   return events;
 }
 
-/** Runs the check for each interface, on a channel of its own. */
+/** Runs the check for each interface, on a separate channel. */
 function test(
   title: string,
   prefix: string,

@@ -14,7 +14,7 @@ import type { ConsumerRecord } from '../record.js';
 
 /** A node that is not a member may only be cut off, so a record keeps up to this many of them. */
 const MAX_ABSENT = 8;
-/** A record that release 0.7.0 has stored can have this in place of more than eight nodes. */
+/** Release 0.7.0 stored this value in a record instead of a list of more than eight nodes. */
 const ALL_NODES = -1;
 const BATCH_MS = 10;
 const MAX_BATCH = 1000;

@@ -10,7 +10,10 @@ import { attachmentName, type ConsumerRecord, consumersIn, decodeRecord } from '
  * in a takeover that keeps the message for which it made room.
  */
 export class Admission {
-  /** Each channel's backend consumers, and deleted ones. A publish must not visit the many consumers of a room's clients. */
+  /**
+   * Caches each channel's backend consumers, which can include deleted ones, so that a publish need not visit the many
+   * consumers of a room's clients.
+   */
   private readonly backends = new WeakMap<LedChannel, readonly ConsumerId[]>();
   private readonly decoded = new WeakMap<Uint8Array, ConsumerRecord>();
 

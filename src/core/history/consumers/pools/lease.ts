@@ -88,7 +88,7 @@ export function leaseMessages(pool: Pool, offer: Offer, { lease, leaseMs, max }:
     else pending.update(offset, offset, () => ({ attempts, leaseEnd, lease, isUnconfirmed }));
     if (attempts > 1) channel.context.meter.count('consumer_redeliveries_total');
     const position = channel.positionAt(offset);
-    // A worker needs the type to publish the message again.
+    // Include `isString`, which a worker needs to publish the message again with the same type.
     const kept = encodeMetadata({ ...metadata, isString: clientView(entry).isString });
     messages.push({ data, binary, position, attempts, headers: kept || undefined });
   }
