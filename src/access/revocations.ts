@@ -26,7 +26,7 @@ export class Revocations {
   readonly lists: Readonly<Record<ListName, RevocationList>>;
   /** The longest time from issue to expiry among the revocable tokens that this node has seen. */
   longestLifetimeMs = 0;
-  /** The same for the tokens that have an expiry. */
+  /** Like `longestLifetimeMs`, but only among the tokens that have an expiry. */
   longestExpiringMs = 0;
   private readonly lifetimes: TokenLifetimes;
   private readonly early = new EarlyTokens();

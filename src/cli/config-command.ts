@@ -22,7 +22,7 @@ type Print = (text: string) => void;
 type ScriptOption = Config['servers'][number]['options'][number];
 
 const SECRET = '(secret)';
-/** A file that sets one of these makes a choice (node/checks/missing-settings.ts), so their defaults are not printed. */
+/** The defaults of these settings are not printed, because node/checks/missing-settings.ts treats an explicit value differently. */
 const CHOICES = /^(access\.metrics|servers\.\d+\.(bind|apps\.\d+\.channelPrefix))$/;
 
 /**

@@ -61,7 +61,7 @@ const report = z
     state: z
       .enum([...STATES, 'disabled', 'unknown'])
       .describe('`disabled`: the node has no data directory. `unknown`: it did not respond in time.'),
-    storage: storage.nullable().describe('Null in those two states.'),
+    storage: storage.nullable().describe('Null if `state` is `disabled` or `unknown`.'),
   })
   .meta({ title: 'NodeStorage' });
 
@@ -139,7 +139,7 @@ export const STORAGE_METHODS = {
   'storage.backup': method({
     summary: "Takes a snapshot of a node's store.",
     details:
-      'This method and the next one serve the command of 0.16.0 during an upgrade, and the next release removes them. Run [`lumesh storage backup`](cli.md#storage-backup) instead. The format of the snapshot is internal. A node has one snapshot at a time, and releases it after its last part, when another backup starts, or after 60 seconds without a read.',
+      'Deprecated, like `storage.backup.read`: the next release removes both. Run [`lumesh storage backup`](cli.md#storage-backup) instead. The format of the snapshot is internal. A node has one snapshot at a time, and releases it after its last part, when another backup starts, or after 60 seconds without a read.',
     roles: ['write', 'backup'],
     allowsScripts: false,
     kind: 'write',

@@ -45,7 +45,7 @@ const revoked = revocation.extend({
   closed: count('Number of closed connections.'),
   ...incomplete,
   warnings: texts(
-    'The ways in which the revocation covers more or less than you may expect, lasts for an unexpected time, or would not survive a restart.',
+    'Problems with the revocation, for example that it ends before a token expires, has missed a dead node, or would not survive a restart.',
   ),
 });
 

@@ -53,7 +53,10 @@ function clientUrl(server: ServerConfig | undefined, address: string): string {
   return path === '/' ? origin : `${origin}${path}`;
 }
 
-/** Serves a page if a listener admits it. A listener with `origins` admits only the application's own pages. */
+/**
+ * Serves the sample page, and returns the instructions for it. Returns an empty text if the listener has `origins`, which
+ * would refuse that page.
+ */
 async function browserInstructions(
   nodes: readonly Addresses[],
   listener: number,

@@ -23,7 +23,10 @@ export function nodesToCopy(directory: string, scope: BackupScope, workers: read
   return basename(directory) === 'worker-1' && !isMachineDirectory ? [machine] : workers;
 }
 
-/** Returns the workers of the machine of a node that is away and cannot list them. They are recognized by their names. */
+/**
+ * Returns the worker processes on the same machine as `node`, judging by their names. It is used if that node is away, and
+ * so cannot list them.
+ */
 export function workersByName(node: string, disks: readonly string[]): string[] {
   const stem = node.replace(/\.\d+$/, '');
   const machine = disks.includes(stem) ? stem : node;

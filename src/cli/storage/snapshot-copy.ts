@@ -48,7 +48,10 @@ export class SnapshotCopy {
     return snapshot;
   }
 
-  /** Takes the snapshots once the `sources` among them, which include their stores, have finished their erasures. */
+  /**
+   * Takes all snapshots once the `sources` have finished their erasures. Only the snapshots in `sources` include their
+   * node's store.
+   */
   async take(snapshots: readonly NodeSnapshot[], sources = snapshots): Promise<Taken[]> {
     const report = throttled(WAIT_MESSAGE_MS, (nodes: string[]) =>
       this.warn(`waiting until purged messages are erased from the files of ${escapeControlChars(nodes.join(', '))}`),

@@ -60,7 +60,8 @@ async function verifyStores(directory: string, { json }: VerifyOptions, print: P
   const stores: Verification[] = [];
   for (const path of await storesIn(directory)) {
     stores.push(await verifyStore(path, verificationPrinter(warn)));
-    // Only the directory of a node has a lock, and a node accepts the links that a restore refuses.
+    // Check for symbolic links only in a backup, which has no lock file. A restore refuses such links, but a node accepts
+    // them.
     if (!existsSync(join(path, NAMES.lock)))
       await checkNoLinks(path).catch((error) => throwStorageError(`cannot verify ${path}`, path, error));
   }

@@ -20,7 +20,8 @@ import { historySettings, occupancyChannels } from '../settings/mesh-settings.js
 /** Applies a changed configuration, unless it lacks a setting that protects channels. */
 export function reloadConfig(components: NodeComponents, changed: Loaded): void {
   const { config, log, scripts, implicitBypass } = components;
-  // The API keeps its address until a restart, and the scripts stand for the access settings that remain in effect.
+  // Check the settings that will be in effect. The API keeps its address until a restart, and the running scripts supply
+  // the listeners' current access settings.
   const effective = { ...changed, config: { ...changed.config, api: config.api } };
   const problems = missingSettings(effective, scripts, (index) => implicitBypass(index) === null);
   if (problems.length > 0) return logRefusedReload(log, problems);

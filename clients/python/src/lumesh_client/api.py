@@ -839,7 +839,7 @@ class TokensRevokeResult:
     unsupported: list[str]
     """Always empty."""
     warnings: list[str]
-    """The ways in which the revocation covers more or less than you may expect, lasts for an unexpected time, or would not survive a restart."""
+    """Problems with the revocation, for example that it ends before a token expires, has missed a dead node, or would not survive a restart."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2204,7 +2204,7 @@ class NodeStorage:
     state: Literal["waiting", "degraded", "transferring", "settled", "disabled", "unknown"]
     """`disabled`: the node has no data directory. `unknown`: it did not respond in time."""
     storage: NodeStorageStorage | None
-    """Null in those two states."""
+    """Null if `state` is `disabled` or `unknown`."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -643,7 +643,7 @@ export interface TokensRevokeResult {
   unconfirmed: Array<string>;
   /** Always empty. */
   unsupported: Array<string>;
-  /** The ways in which the revocation covers more or less than you may expect, lasts for an unexpected time, or would not survive a restart. */
+  /** Problems with the revocation, for example that it ends before a token expires, has missed a dead node, or would not survive a restart. */
   warnings: Array<string>;
 }
 
@@ -1780,7 +1780,7 @@ export interface NodeStorage {
   self: boolean;
   /** `disabled`: the node has no data directory. `unknown`: it did not respond in time. */
   state: "waiting" | "degraded" | "transferring" | "settled" | "disabled" | "unknown";
-  /** Null in those two states. */
+  /** Null if `state` is `disabled` or `unknown`. */
   storage: NodeStorageStorage | null;
 }
 
