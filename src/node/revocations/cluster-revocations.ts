@@ -1,7 +1,7 @@
 /** Keeps the lists of revoked users and revoked sessions equal on all nodes. */
 import { LIST_NAMES, type ListName } from '../../access/revocation-target.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
-import { type RevocationLimit, revocationCapacity, revocationLimit } from './capacity.js';
+import { type RevocationLimit, revocationLimit } from './capacity.js';
 import type { LocalRevocations } from './local-revocations.js';
 import { RevocationReplication } from './replication.js';
 
@@ -12,7 +12,7 @@ export class ClusterRevocations {
 
   constructor(
     private readonly mesh: Mesh,
-    private readonly local: LocalRevocations,
+    readonly local: LocalRevocations,
   ) {
     this.replication = {
       users: new RevocationReplication(mesh, local, 'users', this.noteCapacities),
@@ -30,7 +30,7 @@ export class ClusterRevocations {
 
   /** Every member stores all revocations, so the one with the least room sets the limit. */
   limit(maxUsers: number | undefined): RevocationLimit {
-    const known = new Map<string, number>([[this.mesh.nodeId, revocationCapacity()]]);
+    const known = new Map<string, number>([[this.mesh.nodeId, this.local.capacity]]);
     for (const { nodeId, boot } of this.mesh.cluster.members()) {
       const capacity = this.capacities.get(boot);
       if (capacity !== undefined) known.set(nodeId, capacity);

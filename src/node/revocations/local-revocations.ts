@@ -1,17 +1,24 @@
 /** This node's copy of the revocation lists. It closes the connections that a change covers, and saves the lists. */
-import { setTimeout as delay } from 'node:timers/promises';
+import { setImmediate, setTimeout } from 'node:timers/promises';
 import type { Revocation } from '../../access/revocation-list.js';
 import type { ListName, RecordKey } from '../../access/revocation-target.js';
 import type { Revocations } from '../../access/revocations.js';
 import type { Log } from '../../core/ports.js';
 import type { ScriptLogins } from '../../scripting/connections/script-logins.js';
 import type { RevocationFile } from '../../storage/files/revocation-file.js';
+import { revocationCapacity } from './capacity.js';
 
-/** Each batch syncs the file, so batches are followed by a pause. */
-const MIN_PAUSE_MS = 20;
-/** The pause is at least this many times the time for which the batch blocked the event loop. */
+/**
+ * A batch that closes many connections blocks the event loop, so the next one starts only after this multiple of that time.
+ * There is no minimum, because a backend that revokes one user after another would wait for it in every call.
+ */
 const PAUSE_FACTOR = 10;
 const MAX_PAUSE_MS = 1000;
+
+const SYSTEM_TIME = {
+  now: (): number => performance.now(),
+  wait: (ms: number): Promise<void> => (ms < 1 ? setImmediate() : setTimeout(ms)),
+};
 
 export interface AppliedBatch {
   /** The record that covers each connection that was closed. */
@@ -23,6 +30,8 @@ export interface AppliedBatch {
 const noKeys = (): Record<ListName, Set<string>> => ({ users: new Set(), sessions: new Set() });
 
 export class LocalRevocations {
+  /** The number of records that fit into the heap. Computing it reads the cgroup's files, which is too slow for each call. */
+  readonly capacity = revocationCapacity();
   /** The keys of the records that changed since the last batch began. */
   private changed = noKeys();
   private hasFailed = false;
@@ -39,13 +48,14 @@ export class LocalRevocations {
     /** Undefined if the node has no data directory. */
     private readonly file: Pick<RevocationFile, 'path' | 'save' | 'compactIfDue' | 'close'> | undefined,
     private readonly log: Log,
+    private readonly time = SYSTEM_TIME,
   ) {}
 
   /** Tokens are refused from this call on. The promise resolves when the connections are closed and the list is saved. */
   apply(list: ListName, records: readonly Revocation[]): Promise<AppliedBatch> {
     for (const record of records) if (this.revocations.merge(list, record)) this.changed[list].add(record.user);
     this.next ??= this.latest
-      .then(() => delay(Math.max(0, this.pausedUntil - performance.now())))
+      .then(() => this.time.wait(Math.max(0, this.pausedUntil - this.time.now())))
       .then(() => this.runBatch());
     this.latest = this.next;
     return this.next;
@@ -77,14 +87,14 @@ export class LocalRevocations {
     const { changed } = this;
     this.changed = noKeys();
     this.next = null;
-    const start = performance.now();
+    const start = this.time.now();
     const closed =
       changed.users.size + changed.sessions.size === 0
         ? []
         : this.logins.flatMap((logins) => logins.closeRevoked(changed));
     const saving = this.save(changed);
-    const now = performance.now();
-    this.pausedUntil = now + Math.min(MAX_PAUSE_MS, Math.max(MIN_PAUSE_MS, (now - start) * PAUSE_FACTOR));
+    const now = this.time.now();
+    this.pausedUntil = now + Math.min(MAX_PAUSE_MS, (now - start) * PAUSE_FACTOR);
     return { closed, isSaved: await saving };
   }
 
