@@ -1,5 +1,6 @@
 /** Pulls jobs from a consumer, keeps their leases while they run, and acknowledges or releases them. */
 
+import { Acknowledger } from './acknowledger.js';
 import { typeName } from './encoding.js';
 import { LumeshError } from './error.js';
 import type * as api from './generated/api.js';
@@ -62,6 +63,7 @@ function describeFailure(error: unknown): string {
 
 export class Worker {
   private readonly leases = new Leases();
+  private readonly acknowledger = new Acknowledger((leases) => this.call('ack', { leases }));
   /** The jobs that occupy a slot, which they do until their outcome is stored. */
   private readonly running = new Set<Promise<void>>();
   /** Aborted by the caller's signal or by a fatal error. */
@@ -170,7 +172,7 @@ export class Worker {
     } catch (error) {
       return this.release(job, error);
     }
-    await this.store('ack', { leases: [job.lease] }, job);
+    await this.store(this.acknowledger.acknowledge(job.lease), job);
   }
 
   private async handle(job: Job): Promise<void> {
@@ -203,17 +205,17 @@ export class Worker {
     } catch (callbackError) {
       this.fail(callbackError);
     }
-    await this.store('release', { leases: [job.lease], delaySeconds, error: describeFailure(error) }, job);
+    await this.store(this.call('release', { leases: [job.lease], delaySeconds, error: describeFailure(error) }), job);
   }
 
   private async giveBack(messages: readonly api.PulledMessage[]): Promise<void> {
     if (messages.length > 0)
-      await this.store('release', { leases: messages.map(({ lease }) => lease), countAttempt: false });
+      await this.store(this.call('release', { leases: messages.map(({ lease }) => lease), countAttempt: false }));
   }
 
-  /** Stores an outcome. If that fails, the job is delivered again when its lease ends. */
-  private async store(method: 'ack' | 'release', params: object, job?: Job): Promise<void> {
-    await this.call(method, params).catch((error) => this.report(error, job));
+  /** Waits until an outcome is stored. If that fails, the job is delivered again when its lease ends. */
+  private async store(request: Promise<unknown>, job?: Job): Promise<void> {
+    await request.catch((error) => this.report(error, job));
   }
 
   private async extendLeases(finished: AbortSignal): Promise<void> {

@@ -4,12 +4,13 @@ import asyncio
 import logging
 import threading
 import time
-from collections.abc import Coroutine
+from collections.abc import Awaitable, Coroutine
 from dataclasses import dataclass, fields
 from traceback import format_exception_only
 from typing import Any
 
 from . import api
+from ._acknowledger import Acknowledger
 from ._async_http import AsyncPools
 from ._codec import Params, ResultT
 from ._error import LumeshError
@@ -58,6 +59,9 @@ class Worker:
     ) -> None:
         self._consumer = consumer
         self._names: dict[str, Any] = {"channel": consumer.channel, "consumer": consumer.name}
+        self._acknowledger = Acknowledger(
+            lambda leases: self._call(api.ConsumersAckParams(**self._names, leases=leases))
+        )
         self._runner = runner
         self._options = options
         self._leased: dict[str, Lease] = {}
@@ -160,7 +164,7 @@ class Worker:
     async def _process(self, job: Job) -> None:
         error = await self._handle(job)
         if error is None:
-            return await self._store(api.ConsumersAckParams(**self._names, leases=[job.lease]), job)
+            return await self._store(self._acknowledger.acknowledge(job.lease), job)
         if isinstance(error, SystemExit | KeyboardInterrupt):
             self._fail(error)
         if not isinstance(error, Exception):
@@ -177,7 +181,7 @@ class Worker:
             self._fail(callback_error)
         text = "".join(format_exception_only(error)).strip()[:MAX_ERROR_LENGTH].encode(errors="replace").decode()
         params = api.ConsumersReleaseParams(**self._names, leases=[job.lease], delay_seconds=delay, error=text)
-        await self._store(params, job)
+        await self._store(self._call(params), job)
 
     async def _handle(self, job: Job) -> BaseException | None:
         """Runs the handler until it ends or reaches its time limit, and returns its error."""
@@ -200,12 +204,12 @@ class Worker:
 
     async def _give_back(self, leases: list[str]) -> None:
         if leases:
-            await self._store(api.ConsumersReleaseParams(**self._names, leases=leases, count_attempt=False))
+            await self._store(self._call(api.ConsumersReleaseParams(**self._names, leases=leases, count_attempt=False)))
 
-    async def _store(self, params: Params[Any], job: Job | None = None) -> None:
-        """Stores an outcome. If that fails, the job is delivered again when its lease ends."""
+    async def _store(self, request: Awaitable[object], job: Job | None = None) -> None:
+        """Waits until an outcome is stored. If that fails, the job is delivered again when its lease ends."""
         try:
-            await self._call(params)
+            await request
         except LumeshError as error:
             self._report(error, job)
 
