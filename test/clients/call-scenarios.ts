@@ -123,11 +123,12 @@ export const CALL_SCENARIOS: Scenarios = {
   },
 
   async 'iterates over a history and over the pages of a list'(t, { client, channel, api, id }) {
-    const values = Array.from({ length: 103 }, (_, n) => ({ n }));
+    const values = Array.from({ length: 1003 }, (_, n) => ({ n }));
     t.strictSame(await client.run('messages', { channel }), []);
-    await api('batch', { publishes: values.map((data) => ({ channel, data })) });
+    for (const part of [values.slice(0, 1000), values.slice(1000)])
+      await api('batch', { publishes: part.map((data) => ({ channel, data })) });
     t.strictSame(await client.run('messages', { channel }), values);
-    t.strictSame(await client.run('messages', { channel, since: '-102' }), values.slice(1));
+    t.strictSame(await client.run('messages', { channel, since: '-1002' }), values.slice(1));
     for (const data of [1, 2, 3]) await api('publish', { channel: `short.${id}`, data });
     await t.rejects(client.run('messages', { channel: `short.${id}` }), { code: 'not_recovered', message: /too_old/ });
     const pages = await client.run('pages', { method: 'nodes.list', limit: 2 });

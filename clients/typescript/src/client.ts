@@ -32,6 +32,9 @@ export interface History extends api.HistoryResult {
   messages: (api.HistoryMessage & Payload)[];
 }
 
+/** The number of messages that `messages` requests at once. A node also limits the bytes of a response. */
+const HISTORY_PAGE = 1000;
+
 export class Lumesh {
   /** Reads and writes maps. */
   readonly map: Maps;
@@ -107,7 +110,7 @@ export class Lumesh {
     const { since: start = '0', withTimes, signal, timeoutSeconds, ...others } = options;
     checkNoOthers('messages', others);
     for (let since = start; ; ) {
-      const page = await this.history(channel, { since, withTimes, signal, timeoutSeconds });
+      const page = await this.history(channel, { since, limit: HISTORY_PAGE, withTimes, signal, timeoutSeconds });
       if (!page.recovered) {
         const message = `${channel} does not have all messages after "${since}" (${page.reason}); since: "-1000" reads the last 1000`;
         throw new LumeshError({ code: 'not_recovered', message, retry: false, field: 'since' });

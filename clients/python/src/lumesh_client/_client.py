@@ -16,7 +16,7 @@ from ._handlers import TaskRunner, ThreadRunner
 from ._http import create_endpoints
 from ._job import Job, WorkOptions
 from ._maps import AsyncMaps, Maps
-from ._paging import check_paged, next_history_page, next_page
+from ._paging import check_paged, first_history_page, next_history_page, next_page
 from ._payload import Encoder, json_encoder
 from ._publish import Message, batch_call, publish_params
 from ._sync_http import Pools
@@ -189,7 +189,7 @@ class Lumesh(_Client):
         self, channel: str, *, since: str = "0", with_times: bool | None = None, timeout_seconds: float | None = None
     ) -> Iterator[api.HistoryMessage]:
         """Yields all messages after `since`, oldest first. Raises `not_recovered` if some are no longer retained."""
-        pending: api.HistoryParams | None = api.HistoryParams(channel=channel, since=since, with_times=with_times)
+        pending: api.HistoryParams | None = first_history_page(channel, since, with_times)
         while pending:
             page = self.call(pending, timeout_seconds=timeout_seconds)
             pending = next_history_page(pending, page)
@@ -358,7 +358,7 @@ class AsyncLumesh(_Client):
         self, channel: str, *, since: str = "0", with_times: bool | None = None, timeout_seconds: float | None = None
     ) -> AsyncIterator[api.HistoryMessage]:
         """Yields all messages after `since`, oldest first. Raises `not_recovered` if some are no longer retained."""
-        pending: api.HistoryParams | None = api.HistoryParams(channel=channel, since=since, with_times=with_times)
+        pending: api.HistoryParams | None = first_history_page(channel, since, with_times)
         while pending:
             page = await self.call(pending, timeout_seconds=timeout_seconds)
             pending = next_history_page(pending, page)

@@ -7,6 +7,9 @@ from . import api
 from ._codec import Params, ResultT
 from ._error import LumeshError
 
+HISTORY_PAGE = 1000
+"""The number of messages that `messages` requests at once. A node also limits the bytes of a response."""
+
 
 def check_paged(params: Params[ResultT]) -> Params[ResultT]:
     # A trace has a cursor for as long as it runs, so an iterator would poll it without a pause.
@@ -17,6 +20,10 @@ def check_paged(params: Params[ResultT]) -> Params[ResultT]:
 
 def next_page(params: Any, page: Any) -> Any:
     return None if page.next_cursor is None else dataclasses.replace(params, cursor=page.next_cursor)
+
+
+def first_history_page(channel: str, since: str, with_times: bool | None) -> api.HistoryParams:
+    return api.HistoryParams(channel=channel, since=since, limit=HISTORY_PAGE, with_times=with_times)
 
 
 def next_history_page(params: api.HistoryParams, page: api.HistoryResult) -> api.HistoryParams | None:
