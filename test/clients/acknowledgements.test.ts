@@ -69,3 +69,14 @@ t.test('lumesh-client: an invalid lease fails only the acknowledgement of its ow
   const outcome = await runJobs(channel, { jobs: 3, concurrency: 3, beforeAck });
   t.strictSame(outcome, { acks: [3, 1, 1, 1], errors: [[3, 'invalid_argument']], pending: 0 });
 });
+
+t.test('lumesh-client: an acknowledgement waits for no timer if the previous one has ended', async (t) => {
+  const { Acknowledger } = await import(new URL('../../clients/typescript/dist/acknowledger.js', import.meta.url).href);
+  const sent = [];
+  const acknowledger = new Acknowledger(async (leases) => sent.push(leases));
+  await acknowledger.acknowledge('first');
+  const second = acknowledger.acknowledge('second');
+  await null;
+  t.strictSame(sent, [['first'], ['second']]);
+  await second;
+});
