@@ -13,11 +13,11 @@ t.test('Revocations: a node whose heap has no room warns, and refuses new ones',
     Array.from({ length: 511 }, (_, i) => ({ user: `${i}`, ...times })),
   );
   const logged = [];
-  const node = await startNode('node-1', settings, quietLog(logged));
-  t.teardown(() => node.close());
   // The node reads its heap size from this option, which leaves room for 512 records.
   process.execArgv.push('--max-old-space-size=1');
   t.teardown(() => void process.execArgv.pop());
+  const node = await startNode('node-1', settings, quietLog(logged));
+  t.teardown(() => node.close());
   t.match(await callTokens(node, 'revoke', { user: 'ann' }), { user: 'ann' });
   t.match(await callTokens(node, 'revoke', { user: 'bob' }), { c: 104, m: /512 users .* more memory/ });
   await until(() => logged.some(({ fields }) => fields?.capacity === 512));
