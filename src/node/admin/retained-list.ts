@@ -67,7 +67,9 @@ export function listRetained(mesh: Mesh): RetainedList {
       const names = new Set(items.map(({ name }) => name));
       const countOf = ({ rows }: Rows): number =>
         new Set(rows.map(([name]) => name).filter((name) => names.has(name))).size;
-      const absent = [...new Set(pages.flatMap((page) => page.storageNodes))].filter((node) => !responses.has(node));
+      // A node that was declared dead may only be cut off, and then brings its history in memory back.
+      const expected = [...pages.flatMap((page) => page.storageNodes), ...mesh.partition.deadMembers()];
+      const absent = [...new Set(expected)].filter((node) => !responses.has(node));
       done({
         items,
         nextCursor,
@@ -81,7 +83,7 @@ export function listRetained(mesh: Mesh): RetainedList {
               ? `${node} runs an older release, which cannot list retained data; finish the upgrade`
               : `${node} did not respond: ${text}`,
           ),
-          ...absent.map((node) => `${node} has stored data, but is not running or cannot be reached`),
+          ...absent.map((node) => `${node} may retain data, but is not running or cannot be reached`),
         ],
       });
     });

@@ -94,16 +94,21 @@ t.test('channels.list: pages of any size have each retained channel once, in ord
 
 t.test('streams.list and streams.delete: streams are apart from the channels of the same name', async (t) => {
   const settings = { contentType: 'text/plain', format: 'text/plain', ttlSeconds: null, expiresAt: null };
-  for (const name of ['a:disk', 'a/1', 'a/2', 'ab/1'])
-    await new Promise((done) =>
+  const create = (name: string) =>
+    new Promise((done) =>
       first.mesh.streams.write(name, { op: 'create', settings, close: false }, Buffer.from('x'), done),
     );
+  await Promise.all(['a:disk', 'a/1', 'a/2', 'ab/1'].map(create));
   const streams = async (params: object) =>
     (await listAll('streams.list', 'streams', params)).map(({ stream }) => stream);
   t.strictSame(await streams({ limit: 1 }), ['a/1', 'a/2', 'a:disk', 'ab/1']);
   t.strictSame(await streams({ prefix: 'a/' }), ['a/1', 'a/2']);
   t.strictSame(await names({ prefix: 's' }), []);
   t.strictSame(await names({ prefix: 'stream ' }), []);
+  await Promise.all(Array.from({ length: 260 }, (_, i) => create(`many/${i}`)));
+  await publishTo(['stream!:disk']);
+  t.strictSame(await names({ prefix: 's' }), ['stream!:disk'], 'the search continues after a page of streams');
+  t.equal((await streams({ prefix: 'many/', limit: 1000 })).length, 260);
   t.strictSame(await api('streams.delete', { stream: 'a/1' }), { deleted: true });
   t.strictSame(await api('streams.delete', { stream: 'a/1' }), { deleted: false });
   await until(async () => (await streams({ prefix: 'a/' })).join() === 'a/2');
@@ -114,6 +119,6 @@ t.test('channels.list: a stopped node with stored data makes the list incomplete
   await until(() => diskless.mesh.cluster.members().every(({ nodeId }) => nodeId !== 'node-3'));
   const page = await api('channels.list', { prefix: 'ab:', withRetained: true });
   t.equal(page.matching['node-3'], null);
-  t.strictSame(page.warnings, ['node-3 has stored data, but is not running or cannot be reached']);
+  t.strictSame(page.warnings, ['node-3 may retain data, but is not running or cannot be reached']);
   t.strictSame((await api('streams.list', {})).warnings, page.warnings);
 });
