@@ -43,6 +43,18 @@ export function claimAt(claims: unknown, path: string): unknown {
   return undefined;
 }
 
+/** Returns the path and the text of each string or number in the claims. Each item of a list has the path of the list. */
+export function flattenClaims(claims: Claims, prefix = ''): [path: string, value: string][] {
+  return Object.entries(claims).flatMap(([name, claim]) =>
+    isObject(claim)
+      ? flattenClaims(claim, `${prefix}${name}.`)
+      : itemsOf(claim).flatMap((item): [string, string][] => {
+          const value = idOf(item);
+          return value === undefined ? [] : [[prefix + name, value]];
+        }),
+  );
+}
+
 /** Returns the claims at `paths` and as many others as fit into `SPARE_LENGTH`. The remaining ones are marked as discarded. */
 export function trimClaims(claims: Claims, paths: readonly string[]): Claims {
   let spare = SPARE_LENGTH;

@@ -1,12 +1,21 @@
 /** Decides whether a token is revoked, and keeps a revocation in effect for as long as the tokens that it covers are valid. */
 import { MAX_REVOCATION_SECONDS } from '../config/sections/clients.js';
+import type { Claims } from './claims.js';
 import { EarlyTokens } from './early-tokens.js';
 import { type Revocation, RevocationList } from './revocation-list.js';
-import { type ListName, type RecordKey, sessionKeysOf, type Target, targetOf } from './revocation-target.js';
+import {
+  claimKeysOf,
+  type ListName,
+  type RecordKey,
+  sessionKeysOf,
+  type Target,
+  targetOf,
+} from './revocation-target.js';
 import { TokenLifetimes } from './token-lifetimes.js';
 
 /** The claims of a token that revocations refer to. Times are in Unix milliseconds. */
 export interface TokenFacts extends Target {
+  readonly claims: Claims;
   /** 0 if it is unknown. */
   readonly issuedAt: number;
   /** Infinity if the token does not expire. */
@@ -49,7 +58,7 @@ export class Revocations {
   /** Records a valid token's expiry, and returns the list that revokes the token, or null. */
   check(token: TokenFacts): ListName | null {
     const { user, issuedAt, expiresAt } = token;
-    const sessions = this.revokedSessions(token);
+    const sessions = [...this.revokedSessions(token), ...this.revokedClaims(token.claims)];
     const isUserRevoked = this.lists.users.covers(user, issuedAt);
     this.lifetimes.record(token, expiresAt);
     this.early.record(user, issuedAt, this.now());
@@ -66,6 +75,11 @@ export class Revocations {
     return sessions.size === 0 ? [] : sessionKeysOf(token).filter((key) => sessions.active(key) !== undefined);
   }
 
+  private revokedClaims(claims: Claims): string[] {
+    const { sessions } = this.lists;
+    return sessions.size === 0 ? [] : claimKeysOf(claims).filter((key) => sessions.active(key) !== undefined);
+  }
+
   /** Returns true if the list changed. A new revocation is extended to the expiry of the tokens that this node has seen. */
   merge(name: ListName, record: Revocation): boolean {
     const list = this.lists[name];
@@ -76,9 +90,10 @@ export class Revocations {
     return true;
   }
 
-  /** Returns the latest expiry of the tokens that this node has seen for a record's target, or 0. */
+  /** Returns the latest expiry of the tokens that this node has seen for a record's target, or 0. Claims are not tracked. */
   tokensExpireAt(key: RecordKey): number {
-    return this.limited(this.lifetimes.latestOf(targetOf(key)));
+    const target = targetOf(key);
+    return target.claim === undefined ? this.limited(this.lifetimes.latestOf(target)) : 0;
   }
 
   /** Returns the time up to which a user's revocation must reach to cover the early tokens that this node has seen, or 0. */

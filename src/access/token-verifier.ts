@@ -26,6 +26,8 @@ export interface VerifiedToken {
   /** The ID of the login session, if the token has one. */
   readonly sid?: string;
   readonly claims: Readonly<Record<string, unknown>>;
+  /** The hashes of the original claims (revocation-target.ts), if some have been removed to save memory. */
+  readonly claimHashes?: readonly number[];
 }
 
 type Key = VerificationKey | FoundKeys;

@@ -15,6 +15,14 @@ export const LOSS_REPORTS = 'loss-reports';
 export const PARTIAL_PURGE = 'partial-purge';
 /** The request that lists the channels and streams of which a node retains data. */
 export const RETAINED_LIST = 'retained-list';
+/** A node enforces the revocations by claim. An older one only stores and copies them. */
+export const CLAIM_REVOCATIONS = 'claim-revocations';
 
 /** The features that a node of the previous release lacks. */
-export const FEATURES: readonly string[] = [HALTING_APPEND, LOSS_REPORTS, PARTIAL_PURGE, RETAINED_LIST];
+export const FEATURES: readonly string[] = [
+  HALTING_APPEND,
+  LOSS_REPORTS,
+  PARTIAL_PURGE,
+  RETAINED_LIST,
+  CLAIM_REVOCATIONS,
+];

@@ -4,6 +4,7 @@
  */
 
 import { ChannelRules } from '../../access/channel-rules.js';
+import { claimHashesOf } from '../../access/revocation-target.js';
 import { ruleError } from '../../access/rule-mistakes.js';
 import type { VerifiedToken } from '../../access/token-verifier.js';
 import type { AdapterHost } from '../../api/adapter-host.js';
@@ -44,10 +45,11 @@ const unauthorized = (text: string): Refused => new Refused(401, text, [['www-au
 const sentence = (text: string): string => `${text[0].toUpperCase()}${text.slice(1)}.`;
 
 /** A live read holds its token, but needs only the claims by which it expires or is revoked. */
-const withoutCustomClaims = ({ user, sid, claims: { iat, exp, jti } }: VerifiedToken): VerifiedToken => ({
+const withoutCustomClaims = ({ user, sid, claims }: VerifiedToken): VerifiedToken => ({
   user,
   sid,
-  claims: { iat, exp, jti },
+  claims: { iat: claims.iat, exp: claims.exp, jti: claims.jti },
+  claimHashes: claimHashesOf(claims),
 });
 
 /** Throws a MeshError if a pattern is unsafe. */

@@ -15,30 +15,44 @@ const id = (what: string, description: string) =>
 const target = {
   user: id(
     'a user ID',
-    'The user ID, as in the `sub` claim of the tokens. It is required unless `sid` or `jti` is given.',
+    'The user ID, as in the `sub` claim of the tokens. It is required unless `sid`, `jti` or `claim` is given.',
   ),
   sid: id(
     'a session ID',
     'Applies the call only to the tokens with this `sid` claim, or this value in `clients.token.sessionClaim`.',
   ),
   jti: id('a token ID', 'Applies the call only to the token with this `jti` claim. It cannot be combined with `sid`.'),
+  claim: id(
+    'the name of a claim',
+    'Applies the call to the tokens of all users in which this claim, such as `org` or `app_metadata.tenant`, has `value`. It cannot be combined with `user`, `sid` or `jti`.',
+  ),
+  value: id('the value of the claim', 'The value of `claim`. It also matches a number, or an item of a list.'),
 };
 
-const oneTarget = refusing(none(...Object.keys(target).map(given)), all(given('sid'), given('jti')));
+const IDS = ['user', 'sid', 'jti'];
+const oneTarget = refusing(
+  none(...[...IDS, 'claim'].map(given)),
+  all(given('sid'), given('jti')),
+  ...IDS.map((field) => all(given('claim'), given(field))),
+  all(given('claim'), none(given('value'))),
+  all(given('value'), none(given('claim'))),
+);
 
 const revocation = z.object({
-  user: text('The user ID. It is empty if a session or token was revoked without one.'),
+  user: text('The user ID. It is empty if a session, token or claim was revoked without one.'),
   sid: text('The revoked session, if any.').optional(),
   jti: text('The revoked token, if any.').optional(),
+  claim: text('The revoked claim, if any.').optional(),
+  value: text('The value of that claim.').optional(),
   revokedAt: time(
-    'The time of the revocation. Without `sid` or `jti`, it covers the tokens that were issued until then or have no `iat` claim.',
+    'The time of the revocation. Without `sid`, `jti` or `claim`, it covers the tokens that were issued until then or have no `iat` claim.',
   ),
   expiresAt: time('The end of the revocation.'),
 });
 
 const incomplete = {
   unconfirmed: texts('Nodes that did not respond in time or could not save the change. They apply it when they can.'),
-  unsupported: texts('Always empty.'),
+  unsupported: texts('Nodes of an older release, which accept the tokens of a revoked claim until they are upgraded.'),
 };
 
 const revoked = revocation.extend({
@@ -61,10 +75,13 @@ export const TOKEN_METHODS = {
   'tokens.revoke': method({
     ...changing,
     summary:
-      "Closes a user's connections, and refuses the user's tokens that were issued until now or have no `iat` claim. With `sid` or `jti`, it does so for one session or token.",
+      "Closes a user's connections, and refuses the user's tokens that were issued until now or have no `iat` claim. With `sid`, `jti` or `claim`, it does so for the matching tokens, whenever they were issued.",
     details:
       'Repeating the call also revokes the tokens that were issued in between. It never shortens a revocation that is in effect. The revocation is in effect on every member, and saved on those with a data directory, only if `unconfirmed` and `unsupported` are empty. [Logging a user out](../authentication.md#logging-a-user-out) explains what a revocation covers.',
-    audit: { target: ['user', 'sid', 'jti'], result: ['expiresAt', 'closed', 'unconfirmed', 'unsupported'] },
+    audit: {
+      target: ['user', 'sid', 'jti', 'claim', 'value'],
+      result: ['expiresAt', 'closed', 'unconfirmed', 'unsupported'],
+    },
     params: z
       .strictObject({
         ...target,
@@ -89,9 +106,9 @@ export const TOKEN_METHODS = {
   'tokens.restore': method({
     ...changing,
     summary:
-      'Undoes the revocation that was made with the same `user`, `sid` and `jti`, so that its tokens are accepted again.',
+      'Undoes the revocation that was made with the same `user`, `sid`, `jti`, `claim` and `value`, so that its tokens are accepted again.',
     details: 'If only a node in `unconfirmed` has a newer revocation, that revocation stays in effect.',
-    audit: { target: ['user', 'sid', 'jti'], result: ['restored', 'unconfirmed', 'unsupported'] },
+    audit: { target: ['user', 'sid', 'jti', 'claim', 'value'], result: ['restored', 'unconfirmed', 'unsupported'] },
     params: z.strictObject(target).meta(oneTarget),
     result: restored,
     errors: { not_ready: JOINING },

@@ -22,6 +22,7 @@ export interface AdminRoute {
 
 const FIRST_PAGE = { cursor: null };
 const ALL_PAGES = { cursor: null, limit: null };
+const WITHOUT_CLAIM = { claim: null, value: null };
 const isStrict = true;
 const confirms = true;
 
@@ -35,8 +36,8 @@ export const ADMIN_ROUTES: Readonly<Record<string, AdminRoute>> = {
   traffic: { route: 'GET /v1/traffic', to: 'channels.traffic', params: FIRST_PAGE, list: 'channels' },
   connections: { route: 'GET /v1/connections', to: 'connections.list', params: { client: 'c' } },
   'connections.close': { route: 'POST /v1/connections/close', params: { client: 'c' }, isStrict },
-  'tokens.revoke': { route: 'POST /v1/tokens/revoke', isStrict },
-  'tokens.restore': { route: 'POST /v1/tokens/restore', isStrict },
+  'tokens.revoke': { route: 'POST /v1/tokens/revoke', params: WITHOUT_CLAIM, isStrict },
+  'tokens.restore': { route: 'POST /v1/tokens/restore', params: WITHOUT_CLAIM, isStrict },
   'tokens.revocations': { route: 'GET /v1/tokens/revocations' },
   refusals: { route: 'GET /v1/refusals', to: 'refusals.list', params: FIRST_PAGE },
   'trace.start': {

@@ -9,6 +9,7 @@ const ID_FIELDS = new Set([
   'user',
   'sid',
   'jti',
+  'value',
   'client',
   'node',
   'exclude',

@@ -3,7 +3,14 @@
  * connections, both to the script's own protocol and to an adapter's.
  */
 import { idOf } from '../../access/claims.js';
-import { type ListName, type RecordKey, type Target, targetOf } from '../../access/revocation-target.js';
+import {
+  claimHash,
+  claimHashesOf,
+  type ListName,
+  type RecordKey,
+  type Target,
+  targetOf,
+} from '../../access/revocation-target.js';
 import { Revocations, type TokenFacts } from '../../access/revocations.js';
 import type { VerifiedToken } from '../../access/token-verifier.js';
 import { UserConnections } from '../../access/user-connections.js';
@@ -20,6 +27,7 @@ interface Login {
   /** The claims of the connection's latest token. */
   sid: string | undefined;
   jti: string | undefined;
+  claimHashes: readonly number[];
   /** The user whose limit the connection counts toward, or empty. */
   countedUser: string;
   /** The Unix time in milliseconds at which the token was issued or, without a token, the user was set. */
@@ -36,11 +44,12 @@ export interface LoginSettings {
 const REVOKED = 'the token was revoked';
 const TOO_MANY_CONNECTIONS = 4429;
 
-function factsOf({ user, sid, claims: { iat, exp, jti } }: VerifiedToken): TokenFacts {
+function factsOf({ user, sid, claims }: VerifiedToken): TokenFacts {
+  const { iat, exp, jti } = claims;
   // An `iat` far in the future counts as missing. Otherwise a token with `iat` in milliseconds could not be revoked.
   const issuedAt = typeof iat === 'number' && iat <= Date.now() / 1000 + MAX_CLOCK_SKEW_SECONDS ? iat * 1000 : 0;
   const expiresAt = typeof exp === 'number' ? exp * 1000 : Number.POSITIVE_INFINITY;
-  return { user, sid, jti: idOf(jti), issuedAt, expiresAt };
+  return { user, sid, jti: idOf(jti), claims, issuedAt, expiresAt };
 }
 
 const idsOf = ({ tokenUser, countedUser, sid, jti }: Login): string[] =>
@@ -72,10 +81,11 @@ export class ScriptLogins {
     const needsIat = list === 'users' && issuedAt === 0;
     if (list !== null)
       return new Rejected(needsIat ? `${REVOKED}; a new token needs a valid iat claim` : REVOKED, 'revoked', user);
-    const isRevocable = user !== '' || sid !== undefined || jti !== undefined;
-    const login = isRevocable && connection !== null ? this.loginOf(connection) : undefined;
+    const login = connection === null ? undefined : this.loginOf(connection);
+    if (login === undefined || (user === '' && login.tokenUser !== '')) return null;
+    login.claimHashes = token.claimHashes ?? claimHashesOf(token.claims);
     // The issuer's clock may be ahead, but the token cannot be newer than its first use.
-    if (login !== undefined && (user !== '' || login.tokenUser === ''))
+    if (user !== '' || sid !== undefined || jti !== undefined)
       this.update(connection!, login, { tokenUser: user, sid, jti, since: Math.min(issuedAt, Date.now()) });
     return null;
   }
@@ -146,16 +156,28 @@ export class ScriptLogins {
       const key = revocations.revokedSessions(token).find((one) => changed.sessions.has(one));
       return key === undefined ? null : { list: 'sessions', key };
     };
+    const ids = [...changed.users];
+    const claims = new Map<number, RecordKey>();
+    for (const key of changed.sessions) {
+      const { user, sid, jti, claim, value } = targetOf({ list: 'sessions', key });
+      if (claim === undefined) ids.push(user || (sid ?? jti!));
+      else if (revocations.lists.sessions.active(key)) claims.set(claimHash(claim, value!), { list: 'sessions', key });
+    }
+    const byClaim = ({ claimHashes }: Login): RecordKey | null => {
+      const hash = claimHashes.find((one) => claims.has(one));
+      return hash === undefined ? null : claims.get(hash)!;
+    };
+    const candidates = new Set(ids.flatMap((id) => this.byId.get(id)));
+    // Claims are revoked too rarely to be worth an index.
+    if (claims.size > 0) for (const [state, login] of this.logins) if (byClaim(login) !== null) candidates.add(state);
     const closed: RecordKey[] = [];
-    const sessions = [...changed.sessions].map((key) => targetOf({ list: 'sessions', key }));
-    const ids = [...changed.users, ...sessions.map(({ user, sid, jti }) => user || (sid ?? jti!))];
-    for (const state of new Set(ids.flatMap((id) => this.byId.get(id)))) {
+    for (const state of candidates) {
       // The script can close other connections when one of them closes.
       const login = this.logins.get(state);
       if (login === undefined) continue;
       const { tokenUser, countedUser, sid, jti, since } = login;
       const session = changed.sessions.size === 0 ? null : bySession({ user: tokenUser, sid, jti });
-      const record = session ?? byUser(tokenUser, since) ?? byUser(countedUser, since);
+      const record = session ?? byUser(tokenUser, since) ?? byUser(countedUser, since) ?? byClaim(login);
       if (record === null || state.connection.isClosing) continue;
       state.close(this.settings.expiredCode, REVOKED);
       closed.push(record);
@@ -177,6 +199,7 @@ export class ScriptLogins {
       tokenUser: '',
       sid: undefined,
       jti: undefined,
+      claimHashes: [],
       countedUser: '',
       since: 0,
     };

@@ -73,4 +73,7 @@ t.test('gRPC revocations: revoke, list and restore the tokens of a user', async 
   await client.closed;
   t.strictSame(await call('ListRevocations', {}), { revocations: [revocation], next: '' });
   t.match(await call('RestoreTokens', { user: 'bob' }), { restored: true });
+  const claim = { claim: 'org', value: '7' };
+  t.match(await call('RevokeTokens', claim), { revocation: claim });
+  t.match(await call('RestoreTokens', claim), { restored: true });
 });

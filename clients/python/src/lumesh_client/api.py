@@ -823,13 +823,17 @@ class RebalanceStopParams(Params[RebalanceStopResult]):
 @dataclass(frozen=True, kw_only=True)
 class TokensRevokeResult:
     user: str
-    """The user ID. It is empty if a session or token was revoked without one."""
+    """The user ID. It is empty if a session, token or claim was revoked without one."""
     sid: str | None = None
     """The revoked session, if any."""
     jti: str | None = None
     """The revoked token, if any."""
+    claim: str | None = None
+    """The revoked claim, if any."""
+    value: str | None = None
+    """The value of that claim."""
     revoked_at: str
-    """The time of the revocation. Without `sid` or `jti`, it covers the tokens that were issued until then or have no `iat` claim."""
+    """The time of the revocation. Without `sid`, `jti` or `claim`, it covers the tokens that were issued until then or have no `iat` claim."""
     expires_at: str
     """The end of the revocation."""
     closed: int
@@ -837,23 +841,27 @@ class TokensRevokeResult:
     unconfirmed: list[str]
     """Nodes that did not respond in time or could not save the change. They apply it when they can."""
     unsupported: list[str]
-    """Always empty."""
+    """Nodes of an older release, which accept the tokens of a revoked claim until they are upgraded."""
     warnings: list[str]
     """Problems with the revocation, for example that it ends before a token expires, has missed a dead node, or would not survive a restart."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class TokensRevokeParams(Params[TokensRevokeResult]):
-    """Closes a user's connections, and refuses the user's tokens that were issued until now or have no `iat` claim. With `sid` or `jti`, it does so for one session or token."""
+    """Closes a user's connections, and refuses the user's tokens that were issued until now or have no `iat` claim. With `sid`, `jti` or `claim`, it does so for the matching tokens, whenever they were issued."""
 
     _method = "tokens.revoke"
     _is_repeatable = True
     user: str | None = None
-    """The user ID, as in the `sub` claim of the tokens. It is required unless `sid` or `jti` is given."""
+    """The user ID, as in the `sub` claim of the tokens. It is required unless `sid`, `jti` or `claim` is given."""
     sid: str | None = None
     """Applies the call only to the tokens with this `sid` claim, or this value in `clients.token.sessionClaim`."""
     jti: str | None = None
     """Applies the call only to the token with this `jti` claim. It cannot be combined with `sid`."""
+    claim: str | None = None
+    """Applies the call to the tokens of all users in which this claim, such as `org` or `app_metadata.tenant`, has `value`. It cannot be combined with `user`, `sid` or `jti`."""
+    value: str | None = None
+    """The value of `claim`. It also matches a number, or an item of a list."""
     ttl_seconds: int | None = None
     """How long the revocation lasts. The default is `clients.revocations.ttlSeconds`. Unless you give a shorter time than that, the revocation is extended to outlast the tokens that the nodes have seen."""
 
@@ -865,33 +873,41 @@ class TokensRestoreResult:
     unconfirmed: list[str]
     """Nodes that did not respond in time or could not save the change. They apply it when they can."""
     unsupported: list[str]
-    """Always empty."""
+    """Nodes of an older release, which accept the tokens of a revoked claim until they are upgraded."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class TokensRestoreParams(Params[TokensRestoreResult]):
-    """Undoes the revocation that was made with the same `user`, `sid` and `jti`, so that its tokens are accepted again."""
+    """Undoes the revocation that was made with the same `user`, `sid`, `jti`, `claim` and `value`, so that its tokens are accepted again."""
 
     _method = "tokens.restore"
     _is_repeatable = True
     user: str | None = None
-    """The user ID, as in the `sub` claim of the tokens. It is required unless `sid` or `jti` is given."""
+    """The user ID, as in the `sub` claim of the tokens. It is required unless `sid`, `jti` or `claim` is given."""
     sid: str | None = None
     """Applies the call only to the tokens with this `sid` claim, or this value in `clients.token.sessionClaim`."""
     jti: str | None = None
     """Applies the call only to the token with this `jti` claim. It cannot be combined with `sid`."""
+    claim: str | None = None
+    """Applies the call to the tokens of all users in which this claim, such as `org` or `app_metadata.tenant`, has `value`. It cannot be combined with `user`, `sid` or `jti`."""
+    value: str | None = None
+    """The value of `claim`. It also matches a number, or an item of a list."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class TokensRevocationsRevocationsItem:
     user: str
-    """The user ID. It is empty if a session or token was revoked without one."""
+    """The user ID. It is empty if a session, token or claim was revoked without one."""
     sid: str | None = None
     """The revoked session, if any."""
     jti: str | None = None
     """The revoked token, if any."""
+    claim: str | None = None
+    """The revoked claim, if any."""
+    value: str | None = None
+    """The value of that claim."""
     revoked_at: str
-    """The time of the revocation. Without `sid` or `jti`, it covers the tokens that were issued until then or have no `iat` claim."""
+    """The time of the revocation. Without `sid`, `jti` or `claim`, it covers the tokens that were issued until then or have no `iat` claim."""
     expires_at: str
     """The end of the revocation."""
 

@@ -627,13 +627,17 @@ export interface RebalanceStopResult {
 export type RebalanceStopParams = Record<string, never>;
 
 export interface TokensRevokeResult {
-  /** The user ID. It is empty if a session or token was revoked without one. */
+  /** The user ID. It is empty if a session, token or claim was revoked without one. */
   user: string;
   /** The revoked session, if any. */
   sid?: string | undefined;
   /** The revoked token, if any. */
   jti?: string | undefined;
-  /** The time of the revocation. Without `sid` or `jti`, it covers the tokens that were issued until then or have no `iat` claim. */
+  /** The revoked claim, if any. */
+  claim?: string | undefined;
+  /** The value of that claim. */
+  value?: string | undefined;
+  /** The time of the revocation. Without `sid`, `jti` or `claim`, it covers the tokens that were issued until then or have no `iat` claim. */
   revokedAt: string;
   /** The end of the revocation. */
   expiresAt: string;
@@ -641,19 +645,23 @@ export interface TokensRevokeResult {
   closed: number;
   /** Nodes that did not respond in time or could not save the change. They apply it when they can. */
   unconfirmed: Array<string>;
-  /** Always empty. */
+  /** Nodes of an older release, which accept the tokens of a revoked claim until they are upgraded. */
   unsupported: Array<string>;
   /** Problems with the revocation, for example that it ends before a token expires, has missed a dead node, or would not survive a restart. */
   warnings: Array<string>;
 }
 
 export interface TokensRevokeParams {
-  /** The user ID, as in the `sub` claim of the tokens. It is required unless `sid` or `jti` is given. */
+  /** The user ID, as in the `sub` claim of the tokens. It is required unless `sid`, `jti` or `claim` is given. */
   user?: string | undefined;
   /** Applies the call only to the tokens with this `sid` claim, or this value in `clients.token.sessionClaim`. */
   sid?: string | undefined;
   /** Applies the call only to the token with this `jti` claim. It cannot be combined with `sid`. */
   jti?: string | undefined;
+  /** Applies the call to the tokens of all users in which this claim, such as `org` or `app_metadata.tenant`, has `value`. It cannot be combined with `user`, `sid` or `jti`. */
+  claim?: string | undefined;
+  /** The value of `claim`. It also matches a number, or an item of a list. */
+  value?: string | undefined;
   /** How long the revocation lasts. The default is `clients.revocations.ttlSeconds`. Unless you give a shorter time than that, the revocation is extended to outlast the tokens that the nodes have seen. */
   ttlSeconds?: number | undefined;
 }
@@ -663,27 +671,35 @@ export interface TokensRestoreResult {
   restored: boolean;
   /** Nodes that did not respond in time or could not save the change. They apply it when they can. */
   unconfirmed: Array<string>;
-  /** Always empty. */
+  /** Nodes of an older release, which accept the tokens of a revoked claim until they are upgraded. */
   unsupported: Array<string>;
 }
 
 export interface TokensRestoreParams {
-  /** The user ID, as in the `sub` claim of the tokens. It is required unless `sid` or `jti` is given. */
+  /** The user ID, as in the `sub` claim of the tokens. It is required unless `sid`, `jti` or `claim` is given. */
   user?: string | undefined;
   /** Applies the call only to the tokens with this `sid` claim, or this value in `clients.token.sessionClaim`. */
   sid?: string | undefined;
   /** Applies the call only to the token with this `jti` claim. It cannot be combined with `sid`. */
   jti?: string | undefined;
+  /** Applies the call to the tokens of all users in which this claim, such as `org` or `app_metadata.tenant`, has `value`. It cannot be combined with `user`, `sid` or `jti`. */
+  claim?: string | undefined;
+  /** The value of `claim`. It also matches a number, or an item of a list. */
+  value?: string | undefined;
 }
 
 export interface TokensRevocationsRevocationsItem {
-  /** The user ID. It is empty if a session or token was revoked without one. */
+  /** The user ID. It is empty if a session, token or claim was revoked without one. */
   user: string;
   /** The revoked session, if any. */
   sid?: string | undefined;
   /** The revoked token, if any. */
   jti?: string | undefined;
-  /** The time of the revocation. Without `sid` or `jti`, it covers the tokens that were issued until then or have no `iat` claim. */
+  /** The revoked claim, if any. */
+  claim?: string | undefined;
+  /** The value of that claim. */
+  value?: string | undefined;
+  /** The time of the revocation. Without `sid`, `jti` or `claim`, it covers the tokens that were issued until then or have no `iat` claim. */
   revokedAt: string;
   /** The end of the revocation. */
   expiresAt: string;
@@ -2007,9 +2023,9 @@ export interface Methods {
   "rebalance.status": { params: RebalanceStatusParams; result: RebalanceStatusResult };
   /** Stops the running rebalance, if there is one. */
   "rebalance.stop": { params: RebalanceStopParams; result: RebalanceStopResult };
-  /** Closes a user's connections, and refuses the user's tokens that were issued until now or have no `iat` claim. With `sid` or `jti`, it does so for one session or token. */
+  /** Closes a user's connections, and refuses the user's tokens that were issued until now or have no `iat` claim. With `sid`, `jti` or `claim`, it does so for the matching tokens, whenever they were issued. */
   "tokens.revoke": { params: TokensRevokeParams; result: TokensRevokeResult };
-  /** Undoes the revocation that was made with the same `user`, `sid` and `jti`, so that its tokens are accepted again. */
+  /** Undoes the revocation that was made with the same `user`, `sid`, `jti`, `claim` and `value`, so that its tokens are accepted again. */
   "tokens.restore": { params: TokensRestoreParams; result: TokensRestoreResult };
   /** Lists the revocations that are in effect on the responding node. */
   "tokens.revocations": { params: TokensRevocationsParams; result: TokensRevocationsResult };
