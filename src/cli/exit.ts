@@ -15,6 +15,8 @@ export const EXIT = {
   storage: 5,
   /** A port or address is unavailable, so a later start may succeed. Nothing was started. */
   busy: 6,
+  /** A pattern of an export matched no data. */
+  noMatch: 7,
   /** An internal error (EX_SOFTWARE in BSD's sysexits.h). */
   bug: 70,
 } as const;

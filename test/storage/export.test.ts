@@ -25,7 +25,7 @@ const fixture = (path: string): string => fileURLToPath(new URL(`../../test/fixt
 
 async function exported(t: Test, directory: string, channels = ['*'], streams: string[] = []) {
   const [writes, problems, notices]: string[][] = [[], [], []];
-  await exportChannels(directory, {
+  const { unmatched } = await exportChannels(directory, {
     channels,
     streams,
     scratch: temporaryDirectory(t),
@@ -34,7 +34,7 @@ async function exported(t: Test, directory: string, channels = ['*'], streams: s
     onNotice: (text) => notices.push(text),
   });
   const lines = writes.flatMap((text) => text.split('\n').slice(0, -1)).map((line) => JSON.parse(line));
-  return { writes, lines, texts: lines.map(({ text }) => text), problems, notices };
+  return { writes, lines, texts: lines.map(({ text }) => text), problems, notices, unmatched };
 }
 
 /** The entries of one replica by their offsets, and the fields of its head. */
@@ -127,13 +127,14 @@ t.test('Export: omits trimmed, purged and erased messages, and those beyond the 
     t.strictSame((await exported(t, fixture(`erasure/${name}`))).texts, ['kept', 'deleted'], 'an unfinished erasure');
 });
 
-t.test('Export: overlapping patterns select a channel once, and a pattern without lines is a problem', async (t) => {
+t.test('Export: overlapping patterns select a channel once, and a pattern without lines is reported', async (t) => {
   const logs = Object.fromEntries(['a', 'a.1', 'ab', 'b.1', 'é'].map((name): [string, Log] => [name, [{ 1: name }]]));
   const directory = await store(t, temporaryDirectory(t), { ...logs, 'a.2': [{ 1: 'purged' }, { firstOffset: 2 }] });
   t.hasStrict(await exported(t, directory, ['é', 'a.*', 'a', 'a.1']), { texts: ['a', 'a.1', 'é'], problems: [] });
   t.match(await exported(t, directory, ['*.1', 'a.2', 'b']), {
     texts: ['a.1', 'b.1'],
-    problems: [/channels that match "a.2" have nothing to export/, /no stored channel matches "b"/],
+    problems: [],
+    unmatched: [/channels that match "a.2" have nothing to export/, /no stored channel matches "b"/],
   });
 });
 
@@ -165,7 +166,7 @@ t.test('Export: only --stream selects streams, and omits deleted ones and the da
   await scenario.append('stream a', entries, [{ kind: 'attach', name: STATE_ATTACHMENT, value }]);
   await scenario.append('stream deleted', entries);
   await scenario.store.close();
-  t.match(await exported(t, scenario.directory), { lines: [], problems: [/no stored channel/] });
+  t.match(await exported(t, scenario.directory), { lines: [], unmatched: [/no stored channel/] });
   t.strictSame((await exported(t, scenario.directory, [], ['*'])).lines, [
     { stream: 'a', offset: 4, time: '2027-01-15T08:00:00.004Z', contentType: 'text/plain', closed: true, text: 'Hi' },
   ]);
@@ -281,7 +282,7 @@ t.test('Export: writes a large channel in small pieces, one at a time', async (t
   };
   const options = { channels: ['a'], streams: [], write, onProblem: t.fail, onNotice: t.fail };
   const totals = await exportChannels(scenario.directory, { ...options, scratch: temporaryDirectory(t) });
-  t.strictSame(totals, { lines: 1000, channels: 1 });
+  t.strictSame(totals, { lines: 1000, channels: 1, unmatched: [] });
   t.hasStrict(seen, { mostActive: 1, lines: 1000 });
   t.ok(seen.longest < 70_000);
 });

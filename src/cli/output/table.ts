@@ -19,6 +19,8 @@ export function table(head: readonly string[], rows: readonly (readonly string[]
   return [line(head), ...cells.map(line)].join('\n');
 }
 
+export const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
+
 /** Formats a duration, such as "45 s" or "3 h 12 min". */
 export function formatDuration(seconds: number): string {
   if (seconds < 60) return `${seconds} s`;

@@ -139,7 +139,7 @@ export function tlsOptions({ cacert, insecure }: TrustOptions): { rejectUnauthor
 const dispatchers = new WeakMap<TrustOptions, Dispatcher>();
 
 /** Returns a dispatcher with custom TLS options, or undefined to use the default. */
-function dispatcherFor(options: TrustOptions): Dispatcher | undefined {
+export function dispatcherFor(options: TrustOptions): Dispatcher | undefined {
   if (!options.insecure && options.cacert === undefined) return undefined;
   if (!dispatchers.has(options)) dispatchers.set(options, new Agent({ connect: tlsOptions(options) }));
   return dispatchers.get(options);

@@ -1,9 +1,8 @@
 /** `lumesh storage status`, `remove` and `forget`, which inspect and repair durable history through the API. */
-import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { NodeStorage, StorageReport } from '../../node/admin/reports.js';
 import { escapeControlChars } from '../../observability/escape-control-chars.js';
-import { CommandError, EXIT } from '../exit.js';
+import { confirm } from '../confirm.js';
 import { jsonResult } from '../output/json-output.js';
 import { formatBytes, table } from '../output/table.js';
 import { timeoutSeconds } from '../remote/api-client.js';
@@ -38,7 +37,7 @@ export async function forget(
   warn: Print,
 ): Promise<void> {
   warn(warningFor(escapeControlChars(node)));
-  if (!options.yes) await confirm(node);
+  if (!options.yes) await confirm("the node's name", node);
   await invoke(options, 'storage.forget', { node });
   const deadline = performance.now() + timeoutSeconds(options) * 1000;
   let reports = await fetchReports(options);
@@ -57,20 +56,6 @@ const warningFor = (node: string): string =>
   `Forgetting ${node} declares its data permanently lost. Acknowledged messages that no other node has are lost with it.
 A channel restarts empty if the remaining nodes may lack its newest messages, and its clients cannot recover.
 If the disk of ${node} still exists, start a node with it instead.`;
-
-async function confirm(node: string): Promise<void> {
-  if (!process.stdin.isTTY)
-    throw new CommandError(EXIT.usage, 'nothing was changed: confirm with --yes, or run this command in a terminal');
-  const lines = createInterface({
-    input: process.stdin,
-    output: process.stderr,
-    prompt: "Type the node's name to continue: ",
-  });
-  lines.prompt();
-  const { value = '' } = await lines[Symbol.asyncIterator]().next();
-  lines.close();
-  if (value.trim() !== node) throw new CommandError(EXIT.refused, 'nothing was changed: the name did not match');
-}
 
 /** Returns true if every node that reported is in an active roster and no longer misses `node`. */
 function hasResumed(reports: readonly StorageReport[], node: string): boolean {

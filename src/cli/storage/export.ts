@@ -8,6 +8,7 @@ import { createScratchDirectory } from '../../storage/files/files.js';
 import { exportChannels, validatePattern } from '../../storage/offline/export/export-channels.js';
 import { CommandError, EXIT } from '../exit.js';
 import { writeStdout } from '../output/stdout.js';
+import { counted } from '../output/table.js';
 import { verificationPrinter } from './progress.js';
 
 export interface ExportCommandOptions {
@@ -15,7 +16,7 @@ export interface ExportCommandOptions {
   readonly stream?: readonly string[];
 }
 
-/** `warn` writes to standard error. Throws a CommandError if the output may be incomplete. */
+/** `warn` writes to standard error. Throws a CommandError if the output may be incomplete, or if a pattern matched nothing. */
 export async function exportStorage(
   directory: string,
   { channel: channels = [], stream: streams = [] }: ExportCommandOptions,
@@ -49,9 +50,9 @@ export async function exportStorage(
   warn(`exported ${counted(totals.lines, 'line')} from ${counted(totals.channels, 'channel')}`);
   if (problems > 0)
     throw new CommandError(EXIT.refused, `the export may be incomplete; see the ${counted(problems, 'problem')} above`);
+  if (totals.unmatched.length > 0)
+    throw new CommandError(EXIT.noMatch, escapeControlChars(totals.unmatched.join('; ')));
 }
-
-const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
 
 /** The working copies contain recent messages, so they are also removed if a closed pipe or a signal ends the process. */
 async function scratchUntilExit(): Promise<string> {

@@ -1,7 +1,7 @@
 /** Runs `lumesh storage export` as a user does, and follows docs/export.md with a real node. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { text as textOf } from 'node:stream/consumers';
 import t, { type Test } from 'tap';
@@ -66,14 +66,7 @@ async function start(t: Test, directory: string) {
   };
 }
 
-function saveScript(t: Test): string {
-  const page = readFileSync(new URL('../../../docs/export.md', import.meta.url), 'utf8');
-  const path = join(temporaryDirectory(t), 'republish.mjs');
-  writeFileSync(path, /```js\n(.*?)```/s.exec(page)![1]);
-  return path;
-}
-
-t.test('storage export: the documented script recovers a tenant, although the node is killed meanwhile', async (t) => {
+t.test('storage import: recovers a tenant from an export, although the node is killed meanwhile', async (t) => {
   const [data, backup] = ['data', 'backup'].map((name) => join(temporaryDirectory(t), name));
   const startedAt = Date.now();
   let node = await start(t, data);
@@ -115,20 +108,20 @@ t.test('storage export: the documented script recovers a tenant, although the no
     { text: '[1,2]' },
   ]);
 
-  const script = [NODE, saveScript(t)];
+  const script = storage('import', '-');
   const interrupted = launch(script, node.env);
-  const middle = stdout.indexOf('"key-700"');
+  const middle = stdout.indexOf('"key-1100"');
   interrupted.child.stdin.write(stdout.slice(0, middle));
   await until(async () => (await node.history('acme:chat')).length > 0, 'the first messages are stored');
   node.running.signal('SIGKILL');
   await node.running.ended;
-  interrupted.child.stdin.end(stdout.slice(middle));
-  t.match(await interrupted.ended, { code: 1 });
+  interrupted.child.kill();
+  await interrupted.ended;
   node = await start(t, data);
   t.ok((await node.history('acme:chat')).length < original.length);
   const payloadsOf = (messages: Record<string, string>[]) => messages.map(({ data, base64 }) => [data, base64]);
   for (const attempt of ['completes the recovery', 'changes nothing']) {
-    t.strictSame(await execute(script, node.env, stdout), { stdout: 'All lines are stored.\n', code: 0, stderr: '' });
+    t.match(await execute(script, node.env, stdout), { stdout: /^skipped \d+ messages that an earlier/m, code: 0 });
     t.strictSame(payloadsOf(await node.history('acme:chat')), payloadsOf(original), attempt);
     t.strictSame(payloadsOf(await node.history('acme:notes')), [['edited', undefined]]);
     t.strictSame((await node.call('map.get', board)).entries, [
@@ -137,7 +130,11 @@ t.test('storage export: the documented script recovers a tenant, although the no
     ]);
   }
   const refused = '{"channel":"acme:board","position":"a-b:1","text":"a map refuses this"}\n';
-  t.match(await execute(script, node.env, refused), { code: 1, stdout: /^$/, stderr: /batch failed/ });
+  t.match(await execute(script, node.env, refused), {
+    code: 1,
+    stdout: /^$/,
+    stderr: /line 1: invalid_argument: .*is a map/,
+  });
 
   node.running.signal('SIGTERM');
   await node.running.ended;
@@ -207,7 +204,7 @@ t.test('storage export: fails if a pattern is missing, invalid or without a matc
   t.match(await exported(), { code: 2, stderr: /add --channel or --stream/ });
   t.match(await exported('--channel', 'a b'), { code: 2, stderr: /a pattern must not contain white space/ });
   const { stdout, ...result } = await exported('--channel', 'b', '--channel', 'a');
-  t.match(result, { code: 1, stderr: /no stored channel matches "b".*the export may be incomplete/s });
+  t.match(result, { code: 7, stderr: /lumesh: no stored channel matches "b"\n$/ });
   t.equal(linesOf(stdout).length, 1000);
 });
 

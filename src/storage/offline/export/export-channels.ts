@@ -24,6 +24,8 @@ export interface ExportTotals {
   lines: number;
   /** The channels, maps and streams that had at least one line. */
   channels: number;
+  /** One sentence for each pattern that yielded no line. */
+  readonly unmatched: string[];
 }
 
 /** The number of characters that are collected for one write. */
@@ -48,7 +50,7 @@ class Selector {
 
 /** The path must be absolute. Rejects with a StorageError if the directory cannot be read. */
 export async function exportChannels(directory: string, options: ExportOptions): Promise<ExportTotals> {
-  const totals = { lines: 0, channels: 0 };
+  const totals = { lines: 0, channels: 0, unmatched: [] };
   try {
     await withSourceStores(directory, options, (stores) => exportFrom(stores, options, totals));
   } catch (error) {
@@ -85,9 +87,8 @@ async function exportFrom(stores: readonly SourceStore[], options: ExportOptions
   if (pending !== '') await write(pending);
   for (const { kind, text, found } of selectors) {
     const pattern = JSON.stringify(text);
-    if (found === 'nothing')
-      onProblem(`no stored ${kind} matches ${pattern}; check the pattern, or use an older backup`);
-    if (found === 'empty') onProblem(`the ${kind}s that match ${pattern} have nothing to export; use an older backup`);
+    if (found === 'nothing') totals.unmatched.push(`no stored ${kind} matches ${pattern}`);
+    if (found === 'empty') totals.unmatched.push(`the ${kind}s that match ${pattern} have nothing to export`);
   }
 }
 

@@ -1,0 +1,84 @@
+/** Reads and validates the lines that `lumesh storage export` has written (docs/export.md). */
+import { isUtf8 } from 'node:buffer';
+import { createInterface } from 'node:readline';
+import type { Readable } from 'node:stream';
+import * as z from 'zod';
+import { validateChannelName } from '../../core/channels/channel-name.js';
+import { validateMapKey } from '../../core/message/map.js';
+import { escapeControlChars } from '../../observability/escape-control-chars.js';
+import { isBase64 } from '../../wire/text-encoding.js';
+import { CommandError, EXIT } from '../exit.js';
+
+const text = z.string({ error: ({ input }) => (input === undefined ? 'is missing' : 'must be a string') });
+const flag = z.boolean({ error: 'must be true or false' }).default(false);
+const validated = (validate: (value: string) => string | null) =>
+  text.superRefine((value, context) => {
+    const problem = validate(value);
+    if (problem !== null) context.addIssue(`is invalid: ${problem}`);
+  });
+const name = validated(validateChannelName);
+
+const payload = {
+  text: text.refine((value) => value.isWellFormed(), 'has an unpaired surrogate').optional(),
+  base64: text.refine(isBase64, 'is not valid base64').optional(),
+};
+
+/** The fields that an import does not use are dropped. */
+const SCHEMAS = {
+  message: z.object({ ...payload, channel: name, position: text, asString: flag }),
+  mapKey: z.object({
+    ...payload,
+    channel: name,
+    mapKey: validated((value) => validateMapKey(value, 'a key')),
+    version: z.union([z.string(), z.int()], { error: 'must be a decimal string' }).optional(),
+    versionEpoch: text.optional(),
+    asString: flag,
+  }),
+  append: z.object({ ...payload, stream: name, contentType: text.regex(/^[ -~]+$/, 'is invalid'), closed: flag }),
+};
+
+type Kind = keyof typeof SCHEMAS;
+export type LineOf<Name extends Kind> = z.output<(typeof SCHEMAS)[Name]> & {
+  readonly kind: Name;
+  readonly number: number;
+  readonly bytes: number;
+};
+export type Line = { [Name in Kind]: LineOf<Name> }[Kind];
+
+export const lineError = (number: number, problem: string, code: number = EXIT.refused): CommandError =>
+  new CommandError(code, `line ${number}: ${escapeControlChars(problem)}`);
+
+/** Adds the line's number to the error of a command. Other errors are returned unchanged. */
+export const atLine = (number: number, error: unknown): unknown =>
+  error instanceof CommandError ? lineError(number, error.message, error.code) : error;
+
+/** Skips blank lines. Throws a CommandError that names the first invalid line. */
+export async function* linesOf(input: Readable): AsyncGenerator<Line> {
+  const decoder = new TextDecoder();
+  let number = 0;
+  // Latin-1 keeps the bytes, so that invalid UTF-8 is reported with its line instead of being replaced.
+  for await (const raw of createInterface({ input: input.setEncoding('latin1'), crlfDelay: Infinity })) {
+    number++;
+    const bytes = Buffer.from(raw, 'latin1');
+    if (!isUtf8(bytes) || bytes.includes(0)) throw lineError(number, 'expected UTF-8 text; save the file as UTF-8');
+    const json = decoder.decode(bytes).trim();
+    if (json !== '') yield { ...parse(json, number), number, bytes: bytes.length } as Line;
+  }
+}
+
+function parse(json: string, number: number): object {
+  let fields: unknown;
+  try {
+    fields = JSON.parse(json);
+  } catch (error) {
+    throw lineError(number, `expected one JSON object on each line: ${(error as Error).message}`);
+  }
+  if (typeof fields !== 'object' || fields === null || Array.isArray(fields))
+    throw lineError(number, 'expected one JSON object on each line');
+  const kind = 'stream' in fields ? 'append' : 'mapKey' in fields ? 'mapKey' : 'message';
+  const { data, error } = SCHEMAS[kind].safeParse(fields);
+  if (error !== undefined) throw lineError(number, `"${error.issues[0].path.join('.')}" ${error.issues[0].message}`);
+  if ((data.text === undefined) === (data.base64 === undefined))
+    throw lineError(number, 'expected the payload in either "text" or "base64"');
+  return { ...data, kind };
+}
