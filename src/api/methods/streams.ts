@@ -1,14 +1,7 @@
 /** The methods that list and delete resumable streams. Their own protocol reads and writes them. */
 import * as z from 'zod';
-import { validateChannelName } from '../../core/channels/channel-name.js';
 import { count, flag, method, nextCursor, text, texts } from './declaration.js';
-import { channelFilter, checked, pageByName } from './params.js';
-
-const stream = checked<string>((value) => validateChannelName(value)?.replace('a channel', 'a stream name') ?? null, {
-  type: 'string',
-  minLength: 1,
-  description: 'The name of the stream.',
-});
+import { channelFilter, channelName, pageByName } from './params.js';
 
 export const STREAM_METHODS = {
   'streams.list': method({
@@ -42,7 +35,7 @@ export const STREAM_METHODS = {
     kind: 'write',
     effect: 'change',
     audit: { target: ['stream'], result: ['deleted'] },
-    params: z.strictObject({ stream }),
+    params: z.strictObject({ stream: channelName.describe('The name of the stream.') }),
     result: z.object({ deleted: flag('False if the stream did not exist.') }),
     errors: { not_ready: 'The deletion was not confirmed, and may still take effect.' },
     example: { params: { stream: 'acme/answers/1' }, result: { deleted: true } },

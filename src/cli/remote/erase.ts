@@ -1,6 +1,6 @@
 /** `lumesh erase`: deletes the messages, maps, consumers and streams whose names begin with some prefixes. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { validateChannelName } from '../../core/channels/channel-name.js';
+import { channelName } from '../../api/methods/params.js';
 import { escapeControlChars } from '../../observability/escape-control-chars.js';
 import { throttled } from '../../storage/offline/progress.js';
 import { confirm } from '../confirm.js';
@@ -92,7 +92,7 @@ function problemOf(prefix: string): string | null {
   if (!/[\p{L}\p{N}]/u.test(prefix)) return 'it must contain a letter or a digit';
   if (!/[:/.|#@_-]$/.test(prefix))
     return 'it must end in a separator (one of : / . | # @ _ -), so that org1 cannot erase org10';
-  return validateChannelName(prefix)?.replace('a channel', 'it') ?? null;
+  return channelName.safeParse(prefix).error?.issues[0].message.replace('a channel', 'it') ?? null;
 }
 
 /** Returns what remains. */
@@ -131,7 +131,7 @@ async function eraseChannel(api: Retrier, { channel, kind, retained }: RetainedC
   } else if (retained.messages > 0) await api.call('history.purge', { channel });
 }
 
-/** A node refuses to delete data whose history rule is gone. The next inventory reports that data, so the others can go on. */
+/** A node refuses to delete data whose history rule is gone. The next inventory reports that data, and the other deletions continue. */
 function unlessRuleChanged(error: unknown): void {
   if (!(error instanceof ApiError && error.kind === 'invalid_argument')) throw error;
 }

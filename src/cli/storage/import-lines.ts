@@ -3,24 +3,21 @@ import { isUtf8 } from 'node:buffer';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import * as z from 'zod';
-import { validateChannelName } from '../../core/channels/channel-name.js';
-import { validateMapKey } from '../../core/message/map.js';
+import { channelName } from '../../api/methods/params.js';
+import { payloadParams } from '../../api/methods/payload.js';
 import { escapeControlChars } from '../../observability/escape-control-chars.js';
-import { isBase64 } from '../../wire/text-encoding.js';
 import { CommandError, EXIT } from '../exit.js';
 
 const text = z.string({ error: ({ input }) => (input === undefined ? 'is missing' : 'must be a string') });
 const flag = z.boolean({ error: 'must be true or false' }).default(false);
-const validated = (validate: (value: string) => string | null) =>
-  text.superRefine((value, context) => {
-    const problem = validate(value);
-    if (problem !== null) context.addIssue(`is invalid: ${problem}`);
-  });
-const name = validated(validateChannelName);
+const name = text.superRefine((value, context) => {
+  const { error } = channelName.safeParse(value);
+  if (error !== undefined) context.addIssue(`is invalid: ${error.issues[0].message}`);
+});
 
 const payload = {
   text: text.refine((value) => value.isWellFormed(), 'has an unpaired surrogate').optional(),
-  base64: text.refine(isBase64, 'is not valid base64').optional(),
+  base64: text.refine((value) => payloadParams.base64.safeParse(value).success, 'is not valid base64').optional(),
 };
 
 /** The fields that an import does not use are dropped. */
@@ -29,7 +26,7 @@ const SCHEMAS = {
   mapKey: z.object({
     ...payload,
     channel: name,
-    mapKey: validated((value) => validateMapKey(value, 'a key')),
+    mapKey: text,
     version: z.union([z.string(), z.int()], { error: 'must be a decimal string' }).optional(),
     versionEpoch: text.optional(),
     asString: flag,
