@@ -1,27 +1,25 @@
 /**
  * Makes new work wait while the node has too much unfinished work, and refuses it if the wait is too long. Work that waits has
- * not begun, so a refusal has no effect and costs little. Each user and channel is judged by its own backlog, so the
- * heaviest one is refused first.
+ * not begun, so a refusal has no effect and costs little. Each user, channel group and channel is judged by its own
+ * backlog, so the heaviest one is refused first.
  */
 import type { Clock } from '../core/ports.js';
 import { ADMISSION } from '../core/timeouts.js';
-import { setBounded } from '../core/util/bounded-map.js';
 import { BUSY_OPERATIONS, ChannelWindow, type Operation } from './channel-window.js';
 import { FairQueue, type Source } from './fair-queue.js';
+import { OVERLOAD_MS, OverloadCauses } from './overload-causes.js';
 import type { WindowLimits } from './work-window.js';
 
 export const TICK_MS = 25;
 /** A longer tick counts as this long, so that a paused process does not refuse its queue when it resumes. */
 const MAX_TICK_MS = 500;
 export const WAIT_MS = ADMISSION.waitMs;
-/** The queue counts as overloaded for this long after a refusal. */
-const OVERLOAD_MS = 2000;
 /** Starting or refusing a whole burst at once would delay the responses to other nodes' probes. */
 const WAITERS_PER_ITERATION = 256;
-/** One channel or user may hold these multiples of the queue's free memory, so some always remains for the others. */
+/** One channel, group or user may hold these multiples of the queue's free memory, so some always remains for the others. */
 const CHANNEL_MEMORY_FACTOR = 8;
+const GROUP_MEMORY_FACTOR = 16;
 const USER_MEMORY_FACTOR = 32;
-const MAX_REFUSED_SOURCES = 1024;
 /** Expired waiters show an overload only if they are this share of the latest `EXPIRY_SAMPLES` waiters. */
 const OVERLOAD_EXPIRED_SHARE = 0.05;
 const EXPIRY_SAMPLES = 1024;
@@ -31,7 +29,7 @@ const STREAMS = Symbol('streams');
 export interface QueueLimits extends WindowLimits {
   /** New work is refused at once if the work ahead of it has waited this long. */
   readonly burstWaitMs: number;
-  /** Replaces `burstWaitMs` for a channel or user that was just refused, because a long queue only adds latency. */
+  /** Replaces `burstWaitMs` for the cause of a recent refusal, because a long queue only adds latency. */
   readonly overloadWaitMs: number;
   readonly maxBytes: number;
   /** Additional memory that only this queue may use. In contrast, two queues can share `maxBytes`. */
@@ -42,6 +40,8 @@ export interface QueueLimits extends WindowLimits {
 export interface Waiter extends Source {
   /** The memory that the request retains while it waits, or null if another limit covers it. */
   readonly bytes: number | null;
+  /** The number of operations that the request is expected to begin. Default: 1. */
+  readonly operations?: number;
   /**
    * The deadline, if it is longer than WAIT_MS. A finite deadline may change during the wait. With Infinity, only a lack of
    * memory refuses the waiter.
@@ -65,14 +65,15 @@ export class AdmissionQueue {
   begun = 0;
   private lastChannel: string | undefined;
   private readonly window: ChannelWindow;
-  private readonly waiters = new FairQueue<Waiter>(() => this.window.all.time);
+  private readonly waiters = new FairQueue<Waiter>(
+    () => this.window.all.time,
+    (source) => this.groupOfSource(source),
+  );
   /** The waiters that have a deadline, and their arrival times, oldest first. */
   private readonly arrivals = new Map<Waiter, number>();
   /** False if only the work of busy channels is waiting. */
   private hasQuietWaiters = false;
-  /** The times of recent refusals. A refusal is attributed to its channel if that is busy, and otherwise to its user. */
-  private readonly refusedChannels = new Map<Source['channel'], number>();
-  private readonly refusedUsers = new Map<Source['user'], number>();
+  private readonly causes: OverloadCauses;
   private refusedAt = Number.NEGATIVE_INFINITY;
   /** The time at which the queue was last empty. */
   private emptyAt = 0;
@@ -83,12 +84,15 @@ export class AdmissionQueue {
   private isStartScheduled = false;
   private sibling: AdmissionQueue | null = null;
 
+  /** `groupOf` returns undefined if channels have no groups, and '' for a channel that is in none of them. */
   constructor(
     private readonly clock: Clock,
     private readonly limits: QueueLimits,
-    private readonly onRefused: (source: Source) => void,
+    private readonly onRefused: (cause: Source) => void,
+    private readonly groupOf: (channel: string) => Source['group'] = () => undefined,
   ) {
     this.window = new ChannelWindow(limits);
+    this.causes = new OverloadCauses(clock, () => this.operationsByGroup());
     this.tickedAt = clock.now();
   }
 
@@ -113,10 +117,9 @@ export class AdmissionQueue {
     return Math.max(0, this.waiters.bytes - (this.limits.extraBytes ?? 0));
   }
 
-  /** Returns true if the channel or the user has recently caused a refusal. */
-  isOverloadedBy({ channel, user }: Source): boolean {
-    const isRecent = (at: number | undefined): boolean => at !== undefined && this.clock.now() - at < OVERLOAD_MS;
-    return isRecent(this.refusedChannels.get(channel)) || isRecent(this.refusedUsers.get(user));
+  /** Returns true if the channel, its group or the user has recently caused a refusal. */
+  isOverloadedBy(source: Source): boolean {
+    return this.isOverloaded && this.causes.has(this.withGroup(source));
   }
 
   /** Makes `maxBytes` apply to the waiters of both queues together. */
@@ -157,9 +160,13 @@ export class AdmissionQueue {
   wait(waiter: Waiter): void {
     const { overloadWaitMs, maxBytes, extraBytes = 0 } = this.limits;
     const { burstWaitMs = this.limits.burstWaitMs } = waiter;
-    const { waitedMs, channelBytes, userBytes } = this.waiters.backlogOf(waiter);
+    const { waitedMs, channelBytes, groupBytes, userBytes } = this.waiters.backlogOf(waiter);
     const isTooSlow = hasDeadline(waiter) && waitedMs >= (this.isOverloadedBy(waiter) ? overloadWaitMs : burstWaitMs);
-    const reservedBytes = Math.max(channelBytes / CHANNEL_MEMORY_FACTOR, userBytes / USER_MEMORY_FACTOR);
+    const reservedBytes = Math.max(
+      channelBytes / CHANNEL_MEMORY_FACTOR,
+      groupBytes / GROUP_MEMORY_FACTOR,
+      userBytes / USER_MEMORY_FACTOR,
+    );
     const usedBytes = this.waiters.bytes + (this.sibling?.sharedBytes ?? 0);
     const isFull = waiter.bytes !== null && usedBytes + reservedBytes >= maxBytes + extraBytes;
     if (isTooSlow || isFull) this.refuse(waiter);
@@ -207,12 +214,23 @@ export class AdmissionQueue {
   }
 
   private recordRefusal(source: Source): void {
-    const { channel, user } = source;
     this.refusedAt = this.clock.now();
-    if (this.window.countOf(channel) + this.waiters.backlogOf(source).channelItems >= BUSY_OPERATIONS)
-      setBounded(this.refusedChannels, channel, this.refusedAt, MAX_REFUSED_SOURCES);
-    else setBounded(this.refusedUsers, user, this.refusedAt, MAX_REFUSED_SOURCES);
-    this.onRefused(source);
+    const operations = this.window.countOf(source.channel) + this.waiters.backlogOf(source).channelItems;
+    this.onRefused(this.causes.record(this.withGroup(source), operations >= BUSY_OPERATIONS));
+  }
+
+  private groupOfSource({ channel, group }: Source): Source['group'] {
+    return channel === undefined ? group : this.groupOf(channel);
+  }
+
+  private withGroup(source: Source): Source {
+    return { user: source.user, channel: source.channel, group: this.groupOfSource(source) };
+  }
+
+  /** Includes the unfinished operations, because the publishes of clients cause a backlog without waiting in the queue. */
+  private *operationsByGroup(): Iterable<readonly [Source['group'], number]> {
+    yield* this.waiters.operationsByGroup();
+    for (const [channel, count] of this.window.counts()) yield [this.groupOfSource({ channel }), count];
   }
 
   /** An operation usually ends inside a callback of the core, which new work must not reenter. */

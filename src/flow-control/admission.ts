@@ -52,6 +52,8 @@ export interface AdmissionOptions {
   readonly meter: Pick<Meter, 'count'>;
   readonly heapBytes: number;
   hasHistory(channel: string): boolean;
+  /** Returns undefined if channels have no groups, and '' for a channel that is in none of them. */
+  readonly groupOf?: (channel: string) => string | undefined;
 }
 
 export interface BackendRequest {
@@ -86,8 +88,16 @@ export class Admission {
       heapShare: number,
       dropReason: string,
     ): AdmissionQueue =>
-      new AdmissionQueue(clock, { ...limits, maxBytes: heapBytes * heapShare }, ({ channel, user }) =>
-        recordDrop(options, dropReason, { channel, user: (typeof user === 'string' && user) || undefined }),
+      new AdmissionQueue(
+        clock,
+        { ...limits, maxBytes: heapBytes * heapShare },
+        ({ channel, group, user }) =>
+          recordDrop(options, dropReason, {
+            channel,
+            group: group || undefined,
+            user: (typeof user === 'string' && user) || undefined,
+          }),
+        options.groupOf,
       );
     this.logins = new LoginAdmission(clock, createQueue(LOGIN_LIMITS, HEAP_SHARES.loginQueue, 'login_overload'));
     this.requests = createQueue(REQUEST_LIMITS, HEAP_SHARES.requestQueue, 'request_overload');
@@ -125,8 +135,9 @@ export class Admission {
     const busiest = channels && queue.busiestOf(channels);
     const isBulk = busiest !== undefined && !queue.isBusy(busiest) && new Set(channels).size > BULK_CHANNELS;
     const burstWaitMs = queue === this.routing ? ROUTING_WAIT_MS : isBulk ? BULK_WAIT_MS : undefined;
-    // A user's bulk requests share one turn, because a single publish would otherwise wait for a whole campaign.
-    const source = { user: request.user, channel: isBulk ? undefined : busiest };
+    // The bulk requests of a user and group share one turn, because a single publish would otherwise wait for a whole campaign.
+    const { user } = request;
+    const source = isBulk ? { user, group: this.commonGroupOf(channels!) } : { user, channel: busiest };
     queue.wait({
       ...source,
       // A caller that has timed out sends its request again, so an abandoned attempt gets a shorter deadline.
@@ -134,6 +145,7 @@ export class Admission {
         return request.maxWaitMs ?? (burstWaitMs && request.isCancelled?.() ? BULK_WAIT_MS : burstWaitMs);
       },
       burstWaitMs,
+      operations: channels?.length,
       bytes: request.hasOwnLimit ? null : heapBytesOf(request.params),
       // Some backends disconnect without reading the response, and a burst must not lose their publishes.
       isCancelled: () => queue.isOverloadedBy(source) && request.isCancelled?.() === true,
@@ -141,6 +153,13 @@ export class Admission {
       start: request.start,
       refuse: () => request.refuse(OVERLOADED),
     });
+  }
+
+  /** A request for several groups shares the turns of the channels that are in no group. */
+  private commonGroupOf(channels: readonly string[]): string | undefined {
+    const { groupOf } = this.options;
+    const group = groupOf?.(channels[0]);
+    return group === undefined || channels.every((channel) => groupOf!(channel) === group) ? group : '';
   }
 }
 

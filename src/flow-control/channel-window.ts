@@ -58,6 +58,10 @@ export class ChannelWindow {
     return this.unfinished.get(channel) ?? 0;
   }
 
+  counts(): Iterable<readonly [channel: string | undefined, operations: number]> {
+    return this.unfinished;
+  }
+
   begin(channel: string | undefined, bytes: number): Operation {
     this.bytes += bytes;
     const count = this.countOf(channel);

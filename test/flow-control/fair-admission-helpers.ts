@@ -3,11 +3,13 @@ import { testClock } from '../core/test-clock.js';
 
 export const ignore = () => {};
 
-export function setup(heapBytes = 2 ** 32) {
+export const groupOf = (channel) => channel.slice(0, Math.max(0, channel.indexOf(':')));
+
+export function setup(heapBytes = 2 ** 32, groupOf = undefined) {
   const { clock, pass } = testClock();
   const warnings = [];
   const log = { debug: ignore, info: ignore, warn: (_, fields) => warnings.push(fields), error: ignore };
-  const admission = new Admission({ clock, log, meter: { count: ignore }, heapBytes, hasHistory: () => true });
+  const admission = new Admission({ clock, log, meter: { count: ignore }, heapBytes, hasHistory: () => true, groupOf });
   const { requests } = admission;
   /** Completes `perSecond` operations in the order of their start. */
   const resource = (perSecond) => ({ perSecond, busyUntil: 0 });
@@ -16,10 +18,11 @@ export function setup(heapBytes = 2 ** 32) {
     on.busyUntil = Math.max(on.busyUntil, clock.now()) + 1000 / on.perSecond;
     clock.after(on.busyUntil - clock.now(), () => requests.end(operation));
   };
-  /** Without `channels`, every operation has a new channel. */
-  const backend = (on, { user = '', channels = null, batch = 1, params = '' } = {}) => {
+  /** Without `channels`, every operation has a new channel. `group` returns the group of the nth channel. */
+  const backend = (on, { user = '', channels = null, batch = 1, params = '', group = null } = {}) => {
     let sent = 0;
-    const nextChannel = () => (channels ? `busy-${sent++ % channels}` : `${user}-${sent++}`);
+    const nextName = () => (channels ? `busy-${sent++ % channels}` : `${user}-${sent++}`);
+    const nextChannel = () => (group === null ? nextName() : `${group(sent)}:${nextName()}`);
     const self = {
       started: 0,
       refused: 0,

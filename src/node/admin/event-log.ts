@@ -105,7 +105,9 @@ const subjectOf = ({
   transport,
   limit,
   why,
-}: Readonly<Record<string, unknown>>): string => [member, client || peer || address, transport, limit, why].join(' ');
+  group,
+}: Readonly<Record<string, unknown>>): string =>
+  [member, client || peer || address, transport, limit, why, group].join(' ');
 
 const firstLine = (value: unknown): unknown =>
   typeof value === 'string' ? retainedText(value.split('\n', 1)[0].slice(0, MAX_FIELD_LENGTH)) : value;
