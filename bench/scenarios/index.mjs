@@ -43,6 +43,7 @@ import { roundTrips } from './round-trips.mjs';
 import { scaleConnections } from './scale-connections.mjs';
 import { scaleNodes } from './scale-nodes.mjs';
 import { STORED } from './stored.mjs';
+import { tenants } from './tenants.mjs';
 import { gatewayMessages, userMessages } from './user-messages.mjs';
 
 export const SCENARIOS = {
@@ -70,6 +71,7 @@ export const SCENARIOS = {
   'frozen-node': frozenNode,
   'round-trips': roundTrips,
   isolation,
+  tenants,
   ...OVERLOAD,
   ...DURABLE,
   consumers,
