@@ -30,6 +30,12 @@ export const ERRORS = {
     grpc: 'RESOURCE_EXHAUSTED',
     cure: 'Retry after the time given in Retry-After.',
   },
+  group_limited: {
+    code: 104,
+    status: 429,
+    grpc: 'RESOURCE_EXHAUSTED',
+    cure: "Retry this group's calls after the time given in Retry-After. Other groups are not affected.",
+  },
   channel_full: {
     code: 104,
     status: 429,
@@ -134,6 +140,8 @@ export class MeshError extends Error {
   declare readonly executed?: false;
   /** The script's own code, if the kind is `script_refused`. */
   declare readonly scriptCode?: number;
+  /** The channel group, if the kind is `group_limited`. */
+  declare readonly group?: string;
 
   constructor(
     readonly kind: ErrorName,
@@ -166,6 +174,17 @@ export class ScriptRefusal extends MeshError {
 /** A call was refused because of the connection that carried it, so it may succeed on another one. */
 export class ConnectionRefusal extends MeshError {
   override readonly executed = false;
+}
+
+/** A channel group has exceeded `groupLimit`. */
+export class GroupRefusal extends MeshError {
+  override readonly executed = false;
+  override readonly group: string;
+
+  constructor(message: string, limited: { readonly group: string; readonly retryAfterSeconds: number }) {
+    super('group_limited', message, limited.retryAfterSeconds);
+    this.group = limited.group;
+  }
 }
 
 /** Marks and returns the error of a request that has had no effect and will have none. */

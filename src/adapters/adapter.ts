@@ -9,6 +9,7 @@ import type { Config, ServerConfig } from '../config/schema.js';
 import type { ClientObserver } from '../core/clients/client-observer.js';
 import type { Connection } from '../core/clients/connection.js';
 import type { Mesh } from '../core/mesh/mesh.js';
+import type { GroupLimits } from '../core/message/publish-refusal.js';
 import type { AuditLog } from '../core/monitoring/audit-log.js';
 import type { GaugeName } from '../core/monitoring/metrics.js';
 import type { Clock, Log, Meter } from '../core/ports.js';
@@ -20,7 +21,7 @@ import type { Script } from '../scripting/script.js';
 /** The parts of a node that an adapter may use. */
 export interface NodeContext {
   readonly config: Config;
-  readonly mesh: Mesh;
+  readonly mesh: Mesh & { readonly groupLimit: GroupLimits; readonly admitRead: GroupLimits['take'] };
   readonly listeners: Listeners;
   /** Cluster-wide queries, such as the list of channels. */
   readonly backplane: Backplane;

@@ -2,6 +2,7 @@
 import type { ClientScope } from '../access/client-scope.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { CallOutcome, PresenceOutcome } from '../core/message/message.js';
+import type { GroupLimits } from '../core/message/publish-refusal.js';
 import type { Cancel, Log, Meter } from '../core/ports.js';
 import type { PresenceChangeEntry } from '../core/presence/entry-codec.js';
 import type { Admission } from '../flow-control/admission.js';
@@ -34,6 +35,7 @@ export interface Backplane extends Pick<Mesh, 'nodeId' | 'publish'> {
   readonly publishObserver?: Mesh['publishObserver'];
   /** Without it, every request starts at once. */
   readonly admission?: Admission;
+  readonly groupLimit?: Pick<GroupLimits, 'refuseAll'>;
   readonly maps: Pick<Mesh['maps'], 'read' | 'write' | 'compact' | 'ruleOf'>;
   readonly version: string;
   readonly log: Log;

@@ -4,7 +4,7 @@
  */
 
 import { convertOnce } from '../core/util/shared-value.js';
-import { MeshError, notExecuted } from '../errors.js';
+import { GroupRefusal, MeshError, notExecuted } from '../errors.js';
 import { admitRequest } from '../flow-control/admission.js';
 import { auditCall, auditRefusal, type Origin } from './audit.js';
 import { channelsOf } from './auth/authenticator.js';
@@ -93,6 +93,8 @@ export class Dispatcher {
       const refused = this.guard.callRefusal(call, method, parsed);
       if (refused !== null) return refuse(notExecuted(refused));
       if (this.guard.isCutOff && this.needsCluster(method)) return refuse(cutOffError());
+      const limited = this.groupRefusal(method, parsed);
+      if (limited !== null) return refuse(limited);
       const params = (presenter.overrides ? { ...parsed, ...presenter.overrides } : parsed) as never;
       const done = (result: unknown): void => settle(this.present(presenter, result, params), result);
       const recheck = (): MeshError | null => this.guard.callRefusal(call, method, parsed);
@@ -132,6 +134,13 @@ export class Dispatcher {
   /** Logs a request that was refused before it reached `run`, if its method is audited. */
   auditRefusal({ audited }: Endpoint, request: JsonRequest, origin: Origin, error: MeshError): void {
     if (audited !== undefined) auditRefusal(this.guard.audit, ...audited(request), origin, error);
+  }
+
+  /** Refuses a whole list of messages if their group is limited, because an error for each would be expensive during a flood. */
+  private groupRefusal(method: Method, params: Fields): MeshError | null {
+    if (method.name !== 'batch' && method.name !== 'broadcast') return null;
+    const refusal = this.backplane.groupLimit?.refuseAll(channelsOf(method.channels?.(params)));
+    return refusal?.limited ? new GroupRefusal(refusal.text, refusal.limited) : null;
   }
 
   /** Returns true if the method would reach only a part of its channel's or user's connections during a partition. */

@@ -17,7 +17,7 @@ import {
   type WriteSuccess,
 } from '../core/message/outcome.js';
 import type { PublishRefusal } from '../core/message/publish-refusal.js';
-import { type ErrorName, MeshError, notExecuted } from '../errors.js';
+import { type ErrorName, GroupRefusal, MeshError, notExecuted } from '../errors.js';
 import type { Backplane } from './backplane.js';
 import { describeError } from './methods/error.js';
 import { metadataOf } from './methods/payload.js';
@@ -118,7 +118,8 @@ const FAILURES: Readonly<Record<FailureReason, readonly [ErrorName, retryAfterSe
   timeout: ['overloaded', 1],
 };
 
-function failureError({ kind, reason, problem }: WriteFailure): MeshError {
+function failureError({ kind, reason, problem, limited }: WriteFailure): MeshError {
+  if (limited !== undefined) return new GroupRefusal(problem, limited);
   const [name, retryAfter] = FAILURES[reason];
   const error = new MeshError(name, problem, retryAfter);
   return kind === 'refused' ? notExecuted(error) : error;

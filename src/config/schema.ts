@@ -6,7 +6,7 @@
 
 import * as z from 'zod';
 import { access, api } from './sections/api.js';
-import { channelGroups } from './sections/channel-groups.js';
+import { channelGroups, groupLimit } from './sections/channel-groups.js';
 import { clients } from './sections/clients.js';
 import { consumers } from './sections/consumers.js';
 import {
@@ -397,6 +397,7 @@ export const schema = z.strictObject({
     doc: 'Addresses or networks (such as 10.0.0.0/8) of trusted proxies. For connections from these, the client address is taken from `X-Forwarded-For`, `Forwarded` or the PROXY protocol. These are ignored from other sources.',
   }),
   channelGroups,
+  groupLimit,
   logging: z
     .strictObject({
       level: z.enum(['debug', 'info', 'warn', 'error']).default('info').meta({

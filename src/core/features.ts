@@ -7,6 +7,8 @@
 /** A node lists this name if it has a data directory. */
 export const DURABLE = 'durable';
 
+/** A node counts reads in its channel traffic, and reports its usage by channel group. */
+export const GROUP_USAGE = 'group-usage';
 /** A leader honors `Append.haltsIfFull`. */
 export const HALTING_APPEND = 'halting-append';
 /** The requests by which a node tells another on which channels it may have missed publishes. */
@@ -25,4 +27,5 @@ export const FEATURES: readonly string[] = [
   PARTIAL_PURGE,
   RETAINED_LIST,
   CLAIM_REVOCATIONS,
+  GROUP_USAGE,
 ];

@@ -60,7 +60,9 @@ import { recordSamples, type SampleRecorder } from './monitoring/samples.js';
 import { scriptWarnings } from './monitoring/script-health.js';
 import { collectStats, logStall, type StatsCollector } from './monitoring/stats.js';
 import { traced, tracedScripts } from './monitoring/tracing.js';
+import { startCensus } from './monitoring/usage/census.js';
 import { ChannelUsage } from './monitoring/usage/channel-usage.js';
+import { LEVELS } from './monitoring/usage/group-series.js';
 import { type RevocationService, startRevocations } from './revocations/service.js';
 import type { NodeOptions } from './running-node.js';
 import { clientSubscribeOptions, createScriptHost, loadScripts } from './scripts.js';
@@ -165,6 +167,7 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
     meter: metrics,
     unfinished,
     publish: config.api.tracing ? tracedScripts(mesh.publish) : mesh.publish,
+    unlimitedMaps: mesh.unlimitedMaps,
     connection,
     queuePush: queue.push.bind(queue),
     revocations: revoked,
@@ -277,7 +280,10 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
   const unfinished = new InboundBudget(unfinishedBytes(config, limits), { log, meter: metrics });
   const budgets = createHeapBudgets(heapBytes(), { log, meter: metrics });
   const hasHistory = (channel: string): boolean => mesh.rules.hasHistory(channel);
-  const admission = new Admission({ clock, log, meter: metrics, heapBytes: heapBytes(), hasHistory });
+  const usage = startUsage(config, clock, cleanup);
+  const groupOf = (channel: string): string | undefined =>
+    usage.isEnabled ? (usage.groupOf(channel) ?? '') : undefined;
+  const admission = new Admission({ clock, log, meter: metrics, heapBytes: heapBytes(), hasHistory, groupOf });
   const channelsOf = (subscriber: Subscriber): string[] => mesh.subscriptions.channelsOf(subscriber);
   const observer = new NodeObserver(metrics, new Records(timelineBytes(memory)), channelsOf);
   const listeners = new Listeners({
@@ -306,7 +312,6 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
   const zone = config.node.zone || defaultZone();
   const names = options.names ?? createResolver();
   const address = await advertiseAddress(config, links.address(), { ...options, names, log }, cleanup);
-  const usage = startUsage(config, clock, cleanup);
   const mesh: MeteredMesh = new MeteredMesh(
     {
       node: { nodeId, address, api: '', version, zone, role: config.node.role },
@@ -315,6 +320,8 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
     { clock, random, links, names, sockets: listeners.sockets, log, meter: metrics, usage, store },
     admission,
   );
+  mesh.groupLimit.configure(config.groupLimit);
+  for (const level of LEVELS) cleanup.add(startCensus(level, mesh, usage, clock));
   mesh.publishObserver = new PublishRecorder(observer);
   mesh.history.onPurge = recordPurges(observer);
   links.attach(mesh);
@@ -450,6 +457,7 @@ function buildBackplane(
     call: router.call.bind(router),
     ...createAdmin({ ...components, workers }, queue, self),
     admission,
+    groupLimit: mesh.groupLimit,
     log,
     meter,
     version,

@@ -77,6 +77,7 @@ type PassThrough = Pick<
   | 'meter'
   | 'unfinished'
   | 'publish'
+  | 'unlimitedMaps'
   | 'connection'
   | 'queuePush'
   | 'revocations'

@@ -172,7 +172,7 @@ export class Commands {
         case 'refused':
         case 'unknown':
           client.socket.refused({ action: 'publish', reason: 'unavailable', channel, text: result.problem });
-          return client.fail(id, ERRORS.internal);
+          return client.fail(id, result.limited ? ERRORS.tooManyRequests : ERRORS.internal);
         default:
           result satisfies never;
       }

@@ -29,6 +29,7 @@ export function readHistory(
   if (limit < -1 || limit > MAX_READ) return bad(`limit must be between -1 (all) and ${MAX_READ}`);
   const page: PageRequest = { limit: limit === -1 ? MAX_READ : limit, since, reverse };
   const respond = (outcome: HistoryOutcome): void => {
+    if (!outcome.ok && outcome.limited) return done({ ...ERRORS.tooManyRequests, message: outcome.problem! }, {});
     if (!outcome.ok) return done(outcome.reason === 'no_history' ? NO_HISTORY : ERRORS.internal, {});
     if (!outcome.recovered) return done(ERRORS.unrecoverablePosition, {});
     done(null, convertOnce(outcome, resultOf));

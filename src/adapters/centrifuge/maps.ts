@@ -75,7 +75,8 @@ export function writeMap(
   });
 }
 
-export function mapError({ reason, problem }: MapFailure): ErrorCode {
+export function mapError({ reason, problem, limited }: MapFailure): ErrorCode {
+  if (limited) return { ...ERRORS.tooManyRequests, message: problem };
   if (reason === 'unavailable') return { ...ERRORS.internal, message: problem };
   return reason === 'limit' ? limitExceeded(problem) : badRequest(problem);
 }

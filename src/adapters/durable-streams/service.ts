@@ -1,6 +1,7 @@
 /** Serves the requests of one Durable Streams listener: it authorizes and parses them, and passes them to the core. */
 
 import type { ServerConfig } from '../../config/schema.js';
+import { resumableChannelOf } from '../../core/channels/internal-names.js';
 import type { Write, Written } from '../../core/history/streams/requests.js';
 import { type AuditedCall, outcomeOfStatus } from '../../core/monitoring/audit-log.js';
 import type { Admit, Exchange, Reply } from '../../listeners/exchange.js';
@@ -93,11 +94,13 @@ export class StreamService {
     done: (reply: Reply) => void,
   ): void {
     const { streams, bodies } = this.live;
-    if (exchange.method === 'head')
-      return streams.read(name, 'head', (page) => done(page.outcome === 'page' ? headReply(page) : failureReply(page)));
-    const request = parseRead(query, exchange.headers);
+    const request = exchange.method === 'head' ? null : parseRead(query, exchange.headers);
     if (request instanceof Refused) return done(request);
-    if (request.live !== null) return new LiveRead(this.live, exchange, name, request, caller).start();
+    if (request?.live) return new LiveRead(this.live, exchange, name, request, caller).start();
+    const limited = this.node.mesh.admitRead(resumableChannelOf(name));
+    if (limited !== null) return done(new Refused(429, limited.text));
+    if (request === null)
+      return streams.read(name, 'head', (page) => done(page.outcome === 'page' ? headReply(page) : failureReply(page)));
     const options = { isCacheable: request.from !== 'end', ifNoneMatch: exchange.headers.get('if-none-match') };
     streams.read(name, request.from, (page) =>
       done(page.outcome === 'page' ? pageReply(page, () => bodies.get(name, page), options) : failureReply(page)),
@@ -111,6 +114,8 @@ export class StreamService {
     if (parsed instanceof Refused) return done(parsed);
     const action = this.withSettings(parsed.action, caller);
     if (action instanceof Refused) return done(action);
+    const limited = action.op === 'delete' ? null : this.node.mesh.groupLimit.take(resumableChannelOf(name));
+    if (limited !== null) return done(new Refused(429, limited.text));
     this.node.mesh.streams.write(name, action, parsed.data, (result) => {
       if (result.outcome === 'written' || result.outcome === 'unchanged') done(this.written(exchange, parsed, result));
       else

@@ -127,6 +127,7 @@ async function cachedEvent({ app, node }: AppService, name: string): Promise<obj
     node.mesh.history.read(app.toMesh(name), { limit: 1, reverse: true }, resolve),
   );
   if (!read.ok && read.reason === 'no_history' && read.problem) throw new HttpError(400, read.problem);
+  if (!read.ok && read.limited) throw new HttpError(503, read.problem!);
   if (!read.ok) throw new HttpError(503, `cannot read the cache of ${name} (${read.reason}); retry the request`);
   const [message] = read.messages;
   if (message === undefined) return null;

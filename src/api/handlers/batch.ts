@@ -32,7 +32,7 @@ export function publishOrdered(
     }));
     publishInOrder(target, performance, messages, (outcomes) => {
       const results: PublishResults[number][] = [];
-      for (const outcome of outcomes)
+      for (const outcome of withGroupLimit(outcomes))
         report(outcome, (error, result) => results.push(channelResultOf(channel, error, result)));
       finish(results);
     });
@@ -47,7 +47,7 @@ export function writeMapsOrdered(
   forEachChannel(all, done, (channel, ofChannel, finish) => {
     const writes = ofChannel.map(({ write }) => write);
     writeMapInOrder(target, performance, channel, writes, (outcomes) =>
-      finish(outcomes.map((outcome) => mapResultOf(channel, outcome))),
+      finish(withGroupLimit(outcomes).map((outcome) => mapResultOf(channel, outcome))),
     );
   });
 }
@@ -69,6 +69,15 @@ export function writeMaps(
 
 const mapResultOf = (channel: string, outcome: MapWriteOutcome): MapResults[number] =>
   outcome.ok ? { channel, ...writeResultOf(outcome) } : { channel, error: describeError(writeError(outcome)) };
+
+/**
+ * Repeats a refusal by `groupLimit` for the later items of its channel, which have not been sent. Their own error would look
+ * like that of an overloaded node, and make the caller slow down for all groups.
+ */
+function withGroupLimit<Outcome extends object>(outcomes: readonly Outcome[]): readonly Outcome[] {
+  const first = outcomes.findIndex((outcome) => 'limited' in outcome);
+  return first < 0 ? outcomes : outcomes.map((_, index) => outcomes[Math.min(index, first)]);
+}
 
 /** Runs the items of each channel together, and passes all results to `done` in the order of the items. */
 function forEachChannel<Item extends { readonly channel: string }, Result>(

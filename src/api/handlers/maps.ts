@@ -11,7 +11,7 @@ import type {
   MapWriteOutcome,
 } from '../../core/message/map.js';
 import { convertOnce } from '../../core/util/shared-value.js';
-import { type ErrorName, MeshError, notExecuted } from '../../errors.js';
+import { type ErrorName, GroupRefusal, MeshError, notExecuted } from '../../errors.js';
 import type { Backplane } from '../backplane.js';
 import type { MAP_METHODS } from '../methods/maps.js';
 import { decodePayload, encodeTypedPayload, metadataOf } from '../methods/payload.js';
@@ -25,8 +25,10 @@ const ERROR_NAMES: Readonly<Record<MapFailure['reason'], ErrorName>> = {
   unavailable: 'not_ready',
 };
 
-export const mapError = ({ reason, problem }: MapFailure): MeshError =>
-  new MeshError(ERROR_NAMES[reason], problem, reason === 'unavailable' ? 1 : undefined);
+export const mapError = ({ reason, problem, limited }: MapFailure): MeshError =>
+  limited
+    ? new GroupRefusal(problem, limited)
+    : new MeshError(ERROR_NAMES[reason], problem, reason === 'unavailable' ? 1 : undefined);
 
 export const writeError = (failure: MapWriteFailure): MeshError =>
   failure.kind === 'refused' ? notExecuted(mapError(failure)) : mapError(failure);

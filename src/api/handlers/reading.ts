@@ -8,7 +8,7 @@ import { type HistoryOutcome, type PresenceOutcome, READ_ERRORS } from '../../co
 import { backendView } from '../../core/message/views.js';
 import { infoOf, type PresenceMember } from '../../core/presence/entry-codec.js';
 import { convertOnce } from '../../core/util/shared-value.js';
-import { MeshError } from '../../errors.js';
+import { GroupRefusal, MeshError } from '../../errors.js';
 import { FILTERS_FULL } from '../../flow-control/heap-budget.js';
 import type { Backplane, FollowOutcome } from '../backplane.js';
 import { RawJson } from '../json.js';
@@ -23,6 +23,7 @@ export function readHandlers(backplane: Backplane): Handlers<keyof typeof READ_M
       if (typeof query === 'string') return fail(new MeshError('invalid_argument', query));
       backplane.history.read(channel, withTimes ? { ...query, withAges: true } : query, (outcome) => {
         if (outcome.ok) return done(convertOnce(outcome, historyOf));
+        if (outcome.limited) return fail(new GroupRefusal(outcome.problem!, outcome.limited));
         if (outcome.reason === 'no_history')
           return fail(
             new MeshError(

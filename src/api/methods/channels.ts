@@ -1,6 +1,7 @@
 /** The methods that list channels and describe one channel. */
 import * as z from 'zod';
 import { count, countByNode, flag, method, nextCursor, number, text, texts } from './declaration.js';
+import { listGroups } from './groups.js';
 import { channelName, option, pageByIndex, pageByName, patternFilter, textFilter } from './params.js';
 
 const channel = text('The channel name.');
@@ -153,6 +154,7 @@ export const CHANNEL_METHODS = {
       },
     },
   }),
+  'channels.groups': listGroups,
   'channels.traffic': method({
     summary: 'Lists the busiest channels of the last 2 seconds.',
     details: 'Nodes measure traffic only while you poll this method, so the first response is empty.',
@@ -168,6 +170,7 @@ export const CHANNEL_METHODS = {
             channel,
             publishesPerSecond: number('Publishes across the cluster.'),
             deliveriesPerSecond: number('Deliveries across the cluster.'),
+            readsPerSecond: number('History and map reads, or null while a node runs an older release.').nullable(),
           }),
         )
         .describe('The busiest channel is first.'),
@@ -175,7 +178,10 @@ export const CHANNEL_METHODS = {
     }),
     example: {
       params: {},
-      result: { channels: [{ channel: 'news', publishesPerSecond: 20, deliveriesPerSecond: 8100 }], nextCursor: null },
+      result: {
+        channels: [{ channel: 'news', publishesPerSecond: 20, deliveriesPerSecond: 8100, readsPerSecond: 2 }],
+        nextCursor: null,
+      },
     },
   }),
 };

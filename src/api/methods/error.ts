@@ -12,6 +12,7 @@ export const apiError = z
     retry: flag('True if repeating the call can help.'),
     retryAfterSeconds: number('How long to wait before the retry.').optional(),
     executed: flag('False if the call certainly had no effect. Otherwise it is absent.').optional(),
+    group: text('The channel group that has exceeded its limit, if the code is `group_limited`.').optional(),
     scriptCode: count('The code with which a script refused the call.').optional(),
   })
   .meta({ title: 'ApiError' });
@@ -27,6 +28,7 @@ export function describeError(error: MeshError): ApiError {
     retry: retryAfter !== undefined || kind === 'not_ready',
     retryAfterSeconds: retryAfter,
     ...(error.executed === false && { executed: false }),
+    ...(error.group !== undefined && { group: error.group }),
     ...(error.scriptCode !== undefined && { scriptCode: error.scriptCode }),
   };
 }

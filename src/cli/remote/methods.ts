@@ -13,6 +13,7 @@ const REQUIRED_FIELDS = {
   history: 'messages',
   presence: 'members',
   'channels.get': 'subscribers',
+  'channels.groups': 'groups',
   'channels.list': 'channels',
   'channels.traffic': 'channels',
   'connections.send': null,

@@ -1,9 +1,11 @@
-/** `lumesh top`: a live terminal view of node rates, the busiest channels and the slowest links. */
+/** `lumesh top`: a live terminal view of node rates, the largest channel groups, the busiest channels and the slowest links. */
 
 import { withBothNames } from '../../api/former-names.js';
+import type { ResultOf } from '../../api/methods/table.js';
 import type { LinkReport, NodeReport, TrafficReport } from '../../node/admin/reports.js';
 import { watchOnScreen } from '../output/screen.js';
-import { table } from '../output/table.js';
+import { formatBytes, table } from '../output/table.js';
+import { ApiError } from './api-client.js';
 import type { ApiCommandOptions } from './api-commands.js';
 import { invoke, listAll } from './methods.js';
 
@@ -14,7 +16,9 @@ export interface TopOptions extends ApiCommandOptions {
   readonly once?: boolean;
 }
 
-interface Sample {
+type Groups = Pick<ResultOf<'channels.groups'>, 'groups' | 'unconfirmed'>;
+
+interface Sample extends Groups {
   readonly nodes: readonly NodeReport[];
   readonly channels: readonly TrafficReport[];
   readonly links: readonly LinkReport[];
@@ -23,9 +27,11 @@ interface Sample {
 /** Lines reserved for the three table headers and the gaps between the tables. */
 const RESERVED_LINES = 8;
 const SNAPSHOT_ROWS = 20;
+const GROUP_ROWS = 6;
+const NO_GROUPS: Groups = { groups: [], unconfirmed: [] };
 
 export async function top(options: TopOptions, print: (text: string) => void): Promise<void> {
-  let before: Sample = { nodes: [], channels: [], links: [] };
+  let before: Sample = { nodes: [], channels: [], links: [], ...NO_GROUPS };
   const render = async (rows: number): Promise<string> => {
     const now = await read(options);
     const text = frame(before, now, rows);
@@ -45,12 +51,24 @@ export async function top(options: TopOptions, print: (text: string) => void): P
 }
 
 async function read(options: TopOptions): Promise<Sample> {
-  const [nodes, { channels }, links] = await Promise.all([
+  const [nodes, { channels }, links, groups] = await Promise.all([
     listAll<NodeReport>(options, 'nodes.list'),
     invoke(options, 'channels.traffic'),
     listAll<LinkReport>(options, 'links.list'),
+    readGroups(options),
   ]);
-  return { nodes, channels, links };
+  return { nodes, channels, links, ...groups };
+}
+
+async function readGroups(options: TopOptions): Promise<Groups> {
+  try {
+    const { groups, unconfirmed } = await invoke(options, 'channels.groups');
+    return groups.length === 0 ? NO_GROUPS : { groups, unconfirmed };
+  } catch (error) {
+    // A node of the previous release lacks the method.
+    if (error instanceof ApiError && error.kind === 'no_such_method') return NO_GROUPS;
+    throw error;
+  }
 }
 
 /**
@@ -58,16 +76,19 @@ async function read(options: TopOptions): Promise<Sample> {
  */
 function frame(before: Sample, now: Sample, rows: number): string {
   const { nodes, channels, links } = now;
-  const available = Math.max(6, rows - RESERVED_LINES - nodes.length);
+  const groups = now.groups.length === 0 ? [] : [groupsTable(now)];
+  const groupLines = groups.length === 0 ? 0 : groups[0].split('\n').length + 1;
+  const available = Math.max(6, rows - RESERVED_LINES - nodes.length - groupLines);
   const slowest = [...links].sort(slower).slice(0, Math.min(links.length, Math.floor(available / 2)));
   const busiest = channels.slice(0, Math.max(3, available - slowest.length));
   return [
     nodesTable(before.nodes, nodes),
+    ...groups,
     busiest.length === 0
       ? 'No recent messages.'
       : table(
-          ['BUSIEST CHANNELS', 'PUBLISHES/S', 'DELIVERIES/S'],
-          busiest.map((one) => [one.channel, short(one.publishes), short(one.deliveries)]),
+          ['BUSIEST CHANNELS', 'PUBLISHES/S', 'DELIVERIES/S', 'READS/S'],
+          busiest.map((one) => [one.channel, ...[one.publishes, one.deliveries, one.readsPerSecond].map(short)]),
         ),
     ...(slowest.length === 0 ? [] : [linksTable(slowest)]),
   ].join('\n\n');
@@ -97,6 +118,19 @@ function nodesTable(before: readonly NodeReport[], nodes: readonly NodeReport[])
   return table(head, rows);
 }
 
+function groupsTable({ groups, unconfirmed }: Groups): string {
+  const rows = groups
+    .slice(0, GROUP_ROWS)
+    .map((one) => [
+      one.group,
+      ...[one.publishesPerSecond, one.deliveriesPerSecond, one.readsPerSecond, one.limitedPerSecond].map(short),
+      short(one.subscriptions),
+      formatBytes(one.storedBytes),
+    ]);
+  const text = table(['GROUP', 'PUBLISHES/S', 'DELIVERIES/S', 'READS/S', 'LIMITED/S', 'SUBSCRIPTIONS', 'STORED'], rows);
+  return unconfirmed.length === 0 ? text : `${text}\nThese figures do not include ${unconfirmed.join(', ')}.`;
+}
+
 function linksTable(links: readonly LinkReport[]): string {
   return table(
     ['SLOWEST LINKS', 'ROUND TRIP', 'QUEUE', 'DROPPED'],
@@ -121,8 +155,8 @@ const sum = (drops: Readonly<Record<string, number>> | undefined): number =>
 const measurement = (value: number, unit: string): string =>
   Number.isFinite(value) ? `${Math.round(value)} ${unit}` : '?';
 
-function short(value: number): string {
-  if (!Number.isFinite(value)) return '?';
+function short(value: number | null): string {
+  if (value === null || !Number.isFinite(value)) return '?';
   if (value >= 1e6) return `${(value / 1e6).toFixed(1)} M`;
   if (value >= 10_000) return `${(value / 1000).toFixed(0)} k`;
   return value >= 100 || Number.isInteger(value) ? value.toFixed(0) : value.toFixed(1);

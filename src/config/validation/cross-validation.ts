@@ -4,6 +4,7 @@ import { validateProxy } from '../../net/trusted-proxies.js';
 import { covers } from '../channel-patterns.js';
 import { nearest } from '../errors.js';
 import type { Config } from '../schema.js';
+import { validateGroupLimit } from '../sections/channel-groups.js';
 import { COMPRESSION_MIN_BYTES, HOST_PORT } from '../sections/fields.js';
 import { MAX_MEMORY_SIZE } from '../sections/history.js';
 import { pusherHistory, validatePusherApps } from '../sections/pusher.js';
@@ -41,6 +42,7 @@ export function crossValidate(config: Config, wasGiven?: (path: string) => boole
   validateWebhookSecrets(config, report);
   if (config.occupancy.webhooks.length > 0 && config.occupancy.channels.length === 0)
     report('occupancy.channels', 'must list at least one pattern, or occupancy.webhooks receive no events');
+  validateGroupLimit(config, report);
   proxies(config, report);
   pemFiles(config, report);
   validatePusherApps(config.servers, report);

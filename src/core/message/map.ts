@@ -2,6 +2,7 @@
 import { utf8Length } from '../channels/channel-name.js';
 import type { Position, PublishOptions } from './message.js';
 import type { WriterMetadata } from './metadata.js';
+import type { GroupLimited } from './publish-refusal.js';
 
 /** The `map` part of a history rule. */
 export interface MapRule {
@@ -87,6 +88,7 @@ export interface MapFailure {
    */
   readonly reason: 'not_a_map' | 'invalid' | 'forbidden' | 'limit' | 'unavailable';
   readonly problem: string;
+  readonly limited?: GroupLimited;
 }
 
 /** As with a publish, a `refused` write has had no effect, and an `unknown` one may have taken effect or may later. */

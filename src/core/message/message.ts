@@ -2,7 +2,7 @@
 
 import type { MapChange, MapState, MapSubscribeOptions } from './map.js';
 import type { WriterMetadata } from './metadata.js';
-import type { PublishRefusal } from './publish-refusal.js';
+import type { GroupLimited, PublishRefusal } from './publish-refusal.js';
 import type { Format } from './subscription-record.js';
 
 /** A published message. It owns `data`, so the creator must copy borrowed bytes. */
@@ -334,7 +334,7 @@ export type HistoryOutcome =
       readonly messages: readonly Message[];
     }
   /** `problem` says why a durable channel is waiting, if that is the cause. */
-  | { readonly ok: false; readonly reason: NotAnswered; readonly problem?: string };
+  | { readonly ok: false; readonly reason: NotAnswered; readonly problem?: string; readonly limited?: GroupLimited };
 
 /** The result of a presence query. */
 export type PresenceOutcome =

@@ -1,7 +1,7 @@
 /** The outcome of a write. Each entry point switches on `kind`, so a forgotten case does not compile. */
 import type { MapVerdict } from './map.js';
 import type { Position } from './message.js';
-import type { PublishRefusal } from './publish-refusal.js';
+import type { GroupLimited, PublishRefusal } from './publish-refusal.js';
 
 /** See rule 13 in docs/internals/routing.md. */
 export interface DeliveryCounts {
@@ -36,6 +36,7 @@ interface Failure extends DeliveryCounts {
   readonly reason: FailureReason;
   /** The message for the writer. */
   readonly problem: string;
+  readonly limited?: GroupLimited;
   /** Why a map's leader did not store the write, and where the map ended. `reason` is then `conflict`. */
   readonly map?: { readonly verdict: MapVerdict; readonly position: Position };
 }
@@ -57,8 +58,8 @@ export type PublishResult = WriteSuccess | WriteFailure;
 /** The result of a publish that does not wait for its counts. */
 export const NO_COUNTS: WriteSuccess = { kind: 'accepted', success: 0, fail: 0, unconfirmed: [] };
 
-export function refusedResult({ reason, text }: PublishRefusal): WriteFailure {
-  return { kind: 'refused', success: 0, fail: 0, unconfirmed: [], reason, problem: text };
+export function refusedResult({ reason, text, limited }: PublishRefusal): WriteFailure {
+  return { kind: 'refused', success: 0, fail: 0, unconfirmed: [], reason, problem: text, ...(limited && { limited }) };
 }
 
 export const isSuccess = (result: PublishResult): result is WriteSuccess =>

@@ -1,10 +1,25 @@
 /** The result of a publish that the local node rejects before it sends anything. */
 
+/** Describes a refusal by the `groupLimit` setting, which concerns one channel group and says nothing about the node's load. */
+export interface GroupLimited {
+  readonly group: string;
+  readonly retryAfterSeconds: number;
+}
+
 export interface PublishRefusal {
   /** The API error that the refusal maps to. The publisher can retry all but `invalid_argument` with backoff. */
   readonly reason: 'not_ready' | 'overloaded' | 'invalid_argument';
   /** The message for the publisher. Lua, Redis and Centrifugo publishers receive only this, so its prefix is documented. */
   readonly text: string;
+  readonly limited?: GroupLimited;
+}
+
+/** The limits of the channel groups on one node. Each method returns null if the caller may continue. */
+export interface GroupLimits {
+  /** Counts one operation on the channel. */
+  take(channel: string): PublishRefusal | null;
+  /** Refuses all channels if they belong to one group that is being refused. Otherwise it counts nothing. */
+  refuseAll(channels: readonly string[]): PublishRefusal | null;
 }
 
 /** The reason why a node is not ready after its witness (membership/cut-off-detector.ts) has excluded it. */

@@ -71,6 +71,10 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     what: 'A backend request was refused because requests arrive faster than the cluster can complete them.',
     cure: 'Lower the rate, look for a slow disk or node, or add nodes.',
   },
+  group_limit: {
+    what: 'A publish, map write or read was refused because its channel group exceeded `groupLimit`.',
+    cure: 'Lower the rate of that group, or give it a higher limit in `groupLimit.overrides`.',
+  },
   latest_only_memory: {
     what: 'The `latestOnly` messages that wait for slow clients exceeded 1/16 of the V8 heap, so the clients with the most were closed.',
     cure: 'Subscribe each client to fewer channels, or raise `--max-old-space-size`.',

@@ -64,6 +64,24 @@ export const METRICS = {
     label: 'group',
     isCollected: true,
   },
+  channel_group_reads_total: {
+    type: 'counter',
+    help: 'Reads of history, maps and streams that entered the cluster at this node, by channel group.',
+    label: 'group',
+    isCollected: true,
+  },
+  channel_group_limited_total: {
+    type: 'counter',
+    help: 'Operations that this node refused because of groupLimit, by channel group.',
+    label: 'group',
+    isCollected: true,
+  },
+  channel_group_subscriptions: { type: 'gauge', help: 'Local subscriptions, by channel group.', label: 'group' },
+  channel_group_stored_bytes: {
+    type: 'gauge',
+    help: 'Size of the durable messages, maps and streams that this node stores, by channel group.',
+    label: 'group',
+  },
   latest_only_skipped_total: {
     type: 'counter',
     help: 'Messages that a client skipped because a later one replaced them (clients.latestOnly).',

@@ -6,9 +6,11 @@ import type { Cancel, Clock } from '../ports.js';
 
 export interface ChannelTraffic {
   readonly channel: string;
-  /** Local publishes and deliveries per second. */
+  /** Local publishes, deliveries and reads per second. */
   readonly publishes: number;
   readonly deliveries: number;
+  /** Absent in the report of an older release. */
+  readonly reads?: number;
 }
 
 /** Rates refer to the last complete window. */
@@ -23,6 +25,7 @@ const MAX_REPORTED = 200;
 interface Count {
   publishes: number;
   deliveries: number;
+  reads: number;
 }
 
 export class ChannelStats {
@@ -52,19 +55,24 @@ export class ChannelStats {
   }
 
   published(channel: string): void {
-    if (this.counts !== null) this.add(this.counts, channel, 1, 0);
+    if (this.counts !== null) this.add(this.counts, channel, 1, 0, 0);
   }
 
   delivered(channel: string, subscribers: number): void {
-    if (this.counts !== null) this.add(this.counts, channel, 0, subscribers);
+    if (this.counts !== null) this.add(this.counts, channel, 0, subscribers, 0);
   }
 
-  private add(counts: Map<string, Count>, channel: string, publishes: number, deliveries: number): void {
+  read(channel: string): void {
+    if (this.counts !== null) this.add(this.counts, channel, 0, 0, 1);
+  }
+
+  private add(counts: Map<string, Count>, channel: string, publishes: number, deliveries: number, reads: number): void {
     const count = counts.get(channel);
     if (count !== undefined) {
       count.publishes += publishes;
       count.deliveries += deliveries;
-    } else if (counts.size < MAX_COUNTED) counts.set(channel, { publishes, deliveries });
+      count.reads += reads;
+    } else if (counts.size < MAX_COUNTED) counts.set(channel, { publishes, deliveries, reads });
   }
 
   private begin(): void {
@@ -76,10 +84,11 @@ export class ChannelStats {
   /** Ends the window, and starts another if the stats were read recently. */
   private endWindow(): void {
     const seconds = (this.clock.now() - this.since) / 1000;
-    const all = [...(this.counts ?? [])].map(([channel, { publishes, deliveries }]) => ({
+    const all = [...(this.counts ?? [])].map(([channel, { publishes, deliveries, reads }]) => ({
       channel,
       publishes: publishes / seconds,
       deliveries: deliveries / seconds,
+      reads: reads / seconds,
     }));
     if (--this.windowsLeft <= 0) return this.stop();
     this.last = all.sort(busier).slice(0, MAX_REPORTED);
@@ -87,7 +96,8 @@ export class ChannelStats {
   }
 }
 
-/** Orders channels by publishes plus deliveries, descending. */
+/** Orders channels by the sum of their rates, descending. */
 export function busier(a: ChannelTraffic, b: ChannelTraffic): number {
-  return b.publishes + b.deliveries - a.publishes - a.deliveries || (a.channel < b.channel ? -1 : 1);
+  const loadOf = ({ publishes, deliveries, reads = 0 }: ChannelTraffic): number => publishes + deliveries + reads;
+  return loadOf(b) - loadOf(a) || (a.channel < b.channel ? -1 : 1);
 }

@@ -9,12 +9,12 @@ import type { Config } from '../../config/schema.js';
 import { scriptSlots } from '../../config/script-slots.js';
 import { largestPayload } from '../../config/validation/cross-validation.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
-import { busier, type ChannelTraffic } from '../../core/routing/channel-stats.js';
 import { version } from '../../runtime/version.js';
 import type { Script } from '../../scripting/script.js';
 import type { LocalTraces } from '../activity/local-traces.js';
 import type { NodeObserver } from '../activity/observer.js';
 import type { SampleRecorder } from '../monitoring/samples.js';
+import type { ChannelUsage } from '../monitoring/usage/channel-usage.js';
 import { type RebalanceDeps, rebalanceMethods } from '../rebalance/methods.js';
 import type { RevocationService } from '../revocations/service.js';
 import { callScript, type ScriptCallDeps } from '../script-calls.js';
@@ -33,6 +33,7 @@ import { forgetStorageNode, listStorage, removeStorageNode, type StorageDeps } f
 import { serveSnapshots } from './storage-snapshots.js';
 import { listStoredChannels } from './stored-channel-list.js';
 import { streamMethods } from './streams.js';
+import { listGroups, listTraffic } from './traffic.js';
 
 /** The results with the field names of version 1, which the command-line tool prints. */
 export type {
@@ -64,6 +65,7 @@ export interface ReportDeps extends StorageDeps, Pick<RebalanceDeps, 'clock' | '
   readonly listeners: Clients & RebalanceDeps['listeners'];
   readonly events: EventLog;
   readonly samples: SampleRecorder;
+  readonly usage: ChannelUsage;
   readonly observer: NodeObserver;
   readonly traces: LocalTraces;
   readonly scripts: readonly Script[];
@@ -103,6 +105,7 @@ export function createAdmin(
     ...streamMethods(mesh, retained),
     'map.list': listMaps(mesh),
     'channels.traffic': listTraffic(mesh),
+    'channels.groups': listGroups(mesh, deps.usage),
     'connections.list': listConnections(mesh, listeners),
     'connections.close': closeConnections(mesh, listeners),
     ...rebalanceMethods(deps),
@@ -125,27 +128,6 @@ export function createAdmin(
     ...consumerHandlers(mesh),
   };
   return { admin, readSnapshot: snapshots.read };
-}
-
-function listTraffic(mesh: Mesh): Admin['channels.traffic'] {
-  const query = queryPage(mesh, 'traffic', () => mesh.traffic(), busiest);
-  return (page, done) =>
-    query(page, (channels, nextCursor) => done(withCurrentNames('channels.traffic', { channels, nextCursor })));
-}
-
-/** Sums each channel's rates over all nodes, and sorts the busiest channel first. */
-function busiest(rows: readonly ChannelTraffic[]): ChannelTraffic[] {
-  const sums = new Map<string, ChannelTraffic>();
-  for (const row of rows) {
-    const { channel } = row;
-    const { publishes, deliveries } = sums.get(channel) ?? { publishes: 0, deliveries: 0 };
-    sums.set(channel, {
-      channel,
-      publishes: publishes + row.publishes,
-      deliveries: deliveries + row.deliveries,
-    });
-  }
-  return [...sums.values()].sort(busier);
 }
 
 /** Registers this node's request handler and returns a function that queries all nodes. */

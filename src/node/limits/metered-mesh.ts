@@ -1,4 +1,8 @@
-/** A mesh that reports its unfinished operations to admission control, whichever protocol or script has started them. */
+/**
+ * A mesh that applies the limits of channel groups and reports its unfinished operations to admission control, whichever
+ * protocol or script has started them.
+ */
+import { isInternalChannel } from '../../core/channels/internal-names.js';
 import type { MeshComponents } from '../../core/mesh/components.js';
 import { Mesh } from '../../core/mesh/mesh.js';
 import { MeshHistory } from '../../core/mesh/mesh-history.js';
@@ -6,28 +10,56 @@ import { MeshMaps } from '../../core/mesh/mesh-maps.js';
 import { MeshSubscriptions } from '../../core/mesh/mesh-subscriptions.js';
 import { type Publish, publish } from '../../core/mesh/publish.js';
 import type { MeshOptions } from '../../core/mesh-options.js';
+import type { MapFailure, MapWriteOutcome } from '../../core/message/map.js';
+import { refusedResult } from '../../core/message/outcome.js';
+import type { PublishRefusal } from '../../core/message/publish-refusal.js';
 import { NO_BODY, type PeerRequest } from '../../core/peers/request.js';
 import type { Ports, PublishBacklog } from '../../core/ports.js';
 import type { Admission } from '../../flow-control/admission.js';
 import type { AdmissionQueue } from '../../flow-control/admission-queue.js';
+import type { ChannelUsage } from '../monitoring/usage/channel-usage.js';
+import { GroupLimit } from './group-limit.js';
+
+/** Counts one operation toward the limit of its channel's group, and returns null or the refusal. */
+type Admit = (channel: string) => PublishRefusal | null;
 
 export class MeteredMesh extends Mesh {
   override readonly publish: Publish;
   override readonly subscriptions: MeshSubscriptions;
   override readonly history: MeshHistory;
   override readonly maps: MeshMaps;
+  /** For the node's own work, such as running deadlines, which no group's limit may delay. */
+  readonly unlimitedMaps: MeshMaps;
+  readonly groupLimit: GroupLimit;
+  /** Also counts the read as usage. `streams` does not call it, because it also serves live readers. */
+  readonly admitRead: Admit;
   private readonly waitingLogins: PeerRequest<null, number>;
 
   constructor(
     options: MeshOptions,
-    ports: Ports,
+    ports: Ports & { readonly usage: ChannelUsage },
     private readonly admission: Admission,
   ) {
     super(options, { ...ports, backlog: backlogOf(admission.routing) });
-    this.publish = meteredPublish(this.parts, admission.requests);
+    this.groupLimit = new GroupLimit(ports);
+    this.admitRead = (channel) => {
+      const refusal = this.groupLimit.take(channel);
+      if (refusal !== null) return refusal;
+      ports.usage.read(channel);
+      if (!isInternalChannel(channel)) this.parts.traffic.read(channel);
+      return null;
+    };
+    const admitWrite: Admit = (channel) => {
+      const refusal = this.groupLimit.take(channel);
+      if (refusal !== null)
+        this.publishObserver?.refused({ channels: [channel], reason: refusal.reason, text: refusal.text });
+      return refusal;
+    };
+    this.publish = meteredPublish(this.parts, admission.requests, this.groupLimit);
     this.subscriptions = new MeteredSubscriptions(this.parts, admission.logins);
-    this.history = new MeteredHistory(this.parts, admission.requests);
-    this.maps = new MeteredMaps(this.parts, admission.requests);
+    this.history = new MeteredHistory(this.parts, admission.requests, this.admitRead);
+    this.maps = new LimitedMaps(this.parts, admission.requests, this.admitRead, admitWrite);
+    this.unlimitedMaps = new MeteredMaps(this.parts, admission.requests);
     const type = { op: 'login-queue.length', request: NO_BODY };
     this.waitingLogins = this.cluster.defineRequest<null, number>(type, (_, respond) =>
       respond(admission.logins.queue.waiting),
@@ -60,9 +92,15 @@ export function backlogOf(routing: AdmissionQueue): PublishBacklog {
 }
 
 /** Counts the publishes that wait for a channel's history. The core reports the others to the backlog if they wait. */
-function meteredPublish(parts: MeshComponents, requests: AdmissionQueue): Publish {
+function meteredPublish(parts: MeshComponents, requests: AdmissionQueue, groupLimit: GroupLimit): Publish {
   return (message, options, done = null) => {
     const { channel, data } = message;
+    const limited = groupLimit.take(channel);
+    if (limited !== null) {
+      const kind = parts.ruleFor(channel) === null ? 'plain' : options?.skipHistory ? 'unstored' : 'stored';
+      parts.mesh.publishObserver?.begin(message, kind, options?.isBulk)?.end(refusedResult(limited));
+      return limited;
+    }
     if (options?.skipHistory || parts.ruleFor(channel) === null) return publish(parts, message, options, done);
     const operation = requests.begin(channel, data.length);
     const refusal = publish(parts, message, options, counted(requests, channel, done, operation));
@@ -88,11 +126,14 @@ class MeteredHistory extends MeshHistory {
   constructor(
     parts: MeshComponents,
     private readonly requests: AdmissionQueue,
+    private readonly admit: Admit,
   ) {
     super(parts);
   }
 
   override read(...[channel, query, done]: Parameters<MeshHistory['read']>): void {
+    const refusal = this.admit(channel);
+    if (refusal !== null) return done(unavailable(refusal));
     super.read(channel, query, counted(this.requests, channel, done));
   }
 }
@@ -114,6 +155,49 @@ class MeteredMaps extends MeshMaps {
     super.write(channel, write, counted(this.requests, channel, done, operation));
   }
 }
+
+class LimitedMaps extends MeteredMaps {
+  constructor(
+    parts: MeshComponents,
+    requests: AdmissionQueue,
+    private readonly admitRead: Admit,
+    private readonly admitWrite: Admit,
+  ) {
+    super(parts, requests);
+  }
+
+  override read(...[channel, query, done]: Parameters<MeshMaps['read']>): void {
+    const refusal = this.admitRead(channel);
+    if (refusal === null) super.read(channel, query, done);
+    else done(unavailable(refusal));
+  }
+
+  override write(...args: Parameters<MeshMaps['write']>): void {
+    const [channel, , done] = args;
+    const refusal = this.admitWrite(channel);
+    if (refusal === null) super.write(...args);
+    else done(refusedWrite(refusal));
+  }
+
+  override writeAsClient(...args: Parameters<MeshMaps['writeAsClient']>): void {
+    const [subscriber, user, channel, { op }, done] = args;
+    const rule = this.ruleOf(channel);
+    // A client must not use up the limit of a group to which it may not write.
+    const isAllowed = rule !== null && this.clientDenial(subscriber, user, channel, rule, op) === null;
+    const refusal = isAllowed ? this.admitWrite(channel) : null;
+    if (refusal === null) super.writeAsClient(...args);
+    else done(refusedWrite(refusal));
+  }
+}
+
+const unavailable = ({ text, limited }: PublishRefusal): MapFailure & { readonly reason: 'unavailable' } => ({
+  ok: false,
+  reason: 'unavailable',
+  problem: text,
+  limited,
+});
+
+const refusedWrite = (refusal: PublishRefusal): MapWriteOutcome => ({ ...unavailable(refusal), kind: 'refused' });
 
 /** Counts an operation until the returned function is called in place of `done`. */
 function counted<Result>(

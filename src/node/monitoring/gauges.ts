@@ -82,6 +82,10 @@ function registerUsageCounters({ metrics, usage }: NodeComponents): void {
   metrics.collect('channel_group_publishes_total', () => usage.scrape('publishes'));
   metrics.collect('channel_group_published_bytes_total', () => usage.scrape('bytes'));
   metrics.collect('channel_group_deliveries_total', () => usage.scrape('deliveries'));
+  metrics.collect('channel_group_reads_total', () => usage.scrape('reads'));
+  metrics.collect('channel_group_limited_total', () => usage.scrape('limited'));
+  metrics.gauge('channel_group_subscriptions', () => usage.scrapeLevel('subscriptions'));
+  metrics.gauge('channel_group_stored_bytes', () => usage.scrapeLevel('storedBytes'));
 }
 
 /** Registers the gauges of durable history, which only a node with a data directory exports. */

@@ -44,7 +44,10 @@ export class Deadlines {
   private readonly clock: DeadlineClock;
 
   constructor(
-    private readonly host: Pick<ScriptHost, 'maps' | 'meter' | 'clusterClock' | 'declarations' | 'fakes'>,
+    private readonly host: Pick<
+      ScriptHost,
+      'maps' | 'unlimitedMaps' | 'meter' | 'clusterClock' | 'declarations' | 'fakes'
+    >,
     private readonly scheduler: Pick<Scheduler<ConnectionState>, 'running' | 'generation'>,
     private readonly errors: ScriptErrors,
     private readonly localTime: () => number,
@@ -191,7 +194,8 @@ export class Deadlines {
     const undeclared = new UndeclaredDeadlines((name, confirmed) =>
       declarations?.confirmRemoved([channel, name], confirmed),
     );
-    const map = this.maps.get(channel) ?? new PolledMap(channel, maps, this.clock, undeclared);
+    const map =
+      this.maps.get(channel) ?? new PolledMap(channel, this.host.unlimitedMaps ?? maps, this.clock, undeclared);
     this.maps.set(channel, map);
     // Start the error counter at 0, or Prometheus would miss its first increase.
     this.host.meter.count('lua_errors_total', 0, CALLBACK);
@@ -276,7 +280,7 @@ export class Deadlines {
     const { concurrency, attemptMs, recurrences } = this.settingsOf(map)!;
     const deadline = map.queue.take(concurrency)!;
     const isLast = map.undeclared.isRemoved(deadline) && !recurrences.has(deadline.name);
-    const attempt = new Attempt(this.host.maps!, map.schedule.channel, deadline, isLast);
+    const attempt = new Attempt(this.host.unlimitedMaps ?? this.host.maps!, map.schedule.channel, deadline, isLast);
     const thread = this.scheduler.running!;
     // The tests of a script must be able to predict each retry.
     const jitter = this.host.fakes === undefined ? Math.random() : 0;

@@ -2,6 +2,7 @@
 import type { MapFailure } from '../../core/message/map.js';
 import type { HistoryOutcome, PresenceOutcome, SubscribeOutcome } from '../../core/message/message.js';
 import type { WriteFailure } from '../../core/message/outcome.js';
+import type { GroupLimited } from '../../core/message/publish-refusal.js';
 import type { Stack } from '../vm/stack.js';
 
 export type FailureReason =
@@ -37,5 +38,5 @@ const CODES: Readonly<Record<FailureReason, string | null>> = {
   no_presence: 'no_presence',
 };
 
-export const pushFailureCode = (stack: Stack, L: number, reason: FailureReason): number =>
-  stack.pushTextOrNil(L, CODES[reason]);
+export const pushFailureCode = (stack: Stack, L: number, reason: FailureReason, limited?: GroupLimited): number =>
+  stack.pushTextOrNil(L, limited ? 'rate_limited' : CODES[reason]);

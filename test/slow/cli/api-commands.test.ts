@@ -215,7 +215,7 @@ t.test('top: shows node rates, channel rates and links', async (t) => {
   const channelsOf = async () =>
     (await printed((print) => top({ ...second, interval: 1, once: true }, print))).join('\n');
   const nodeRates = /^NODE +STATE .*\nnode-1 +alive +1 +0 +[1-9].*\nnode-2 +alive +0 +[1-9]/;
-  const channelRates = /\nBUSIEST CHANNELS +PUBLISHES\/S +DELIVERIES\/S\nbusy +[1-9]/;
+  const channelRates = /\nBUSIEST CHANNELS +PUBLISHES\/S +DELIVERIES\/S +READS\/S\nbusy +[1-9]/;
   let text = '';
   // Channel rates are measured from the first request and reported after a two-second window.
   await until(async () => {

@@ -10,7 +10,7 @@ from ._payload import Payload
 @dataclass(frozen=True, kw_only=True)
 class ApiError:
     code: str
-    """A stable name: invalid_argument, not_authorised, forbidden, too_large, overloaded, channel_full, not_ready, no_such_method, conflict, map_full, consume_failed, already_consuming, cancel_failed, call_failed, send_failed, no_such_consumer, consumer_ended, script_refused, script_failed, script_timeout, internal. A later release may add names."""
+    """A stable name: invalid_argument, not_authorised, forbidden, too_large, overloaded, group_limited, channel_full, not_ready, no_such_method, conflict, map_full, consume_failed, already_consuming, cancel_failed, call_failed, send_failed, no_such_consumer, consumer_ended, script_refused, script_failed, script_timeout, internal. A later release may add names."""
     message: str
     """What failed and why. The wording may change."""
     field: str | None = None
@@ -21,6 +21,8 @@ class ApiError:
     """How long to wait before the retry."""
     executed: bool | None = None
     """False if the call certainly had no effect. Otherwise it is absent."""
+    group: str | None = None
+    """The channel group that has exceeded its limit, if the code is `group_limited`."""
     script_code: int | None = None
     """The code with which a script refused the call."""
 
@@ -1442,6 +1444,46 @@ class ChannelsGetParams(Params[ChannelsGetResult]):
 
 
 @dataclass(frozen=True, kw_only=True)
+class GroupUsage:
+    group: str
+    """The name of the group, `(no group)` or `(other groups)`."""
+    publishes_per_second: float
+    """Publishes, map writes and stream writes."""
+    deliveries_per_second: float
+    """Messages delivered to subscribers."""
+    reads_per_second: float
+    """Reads of history, maps and streams."""
+    limited_per_second: float
+    """Operations that `groupLimit` has refused."""
+    subscriptions: int | None
+    """Subscriptions, or null until every node has counted them."""
+    stored_bytes: int | None
+    """Durable data in all replicas, or null until every node has measured it."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ChannelsGroupsResult:
+    groups: list[GroupUsage]
+    """The group with the largest share of any figure is first."""
+    unconfirmed: list[str]
+    """Nodes whose usage is missing, because they did not respond, run an older release, or lack `channelGroups`."""
+    next_cursor: str | None
+    """The `cursor` of the next page, or null on the last page."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ChannelsGroupsParams(Params[ChannelsGroupsResult]):
+    """Lists the usage of each channel group across the cluster."""
+
+    _method = "channels.groups"
+    _is_repeatable = True
+    limit: int | None = None
+    """Maximum number of items."""
+    cursor: str | None = None
+    """The `nextCursor` of the previous page."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class ChannelsTrafficChannelsItem:
     channel: str
     """The channel name."""
@@ -1449,6 +1491,8 @@ class ChannelsTrafficChannelsItem:
     """Publishes across the cluster."""
     deliveries_per_second: float
     """Deliveries across the cluster."""
+    reads_per_second: float | None
+    """History and map reads, or null while a node runs an older release."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -1,7 +1,7 @@
 /** Generated from the OpenAPI description by `npm run docs`. Do not edit. */
 
 export interface ApiError {
-  /** A stable name: invalid_argument, not_authorised, forbidden, too_large, overloaded, channel_full, not_ready, no_such_method, conflict, map_full, consume_failed, already_consuming, cancel_failed, call_failed, send_failed, no_such_consumer, consumer_ended, script_refused, script_failed, script_timeout, internal. A later release may add names. */
+  /** A stable name: invalid_argument, not_authorised, forbidden, too_large, overloaded, group_limited, channel_full, not_ready, no_such_method, conflict, map_full, consume_failed, already_consuming, cancel_failed, call_failed, send_failed, no_such_consumer, consumer_ended, script_refused, script_failed, script_timeout, internal. A later release may add names. */
   code: string;
   /** What failed and why. The wording may change. */
   message: string;
@@ -13,6 +13,8 @@ export interface ApiError {
   retryAfterSeconds?: number | undefined;
   /** False if the call certainly had no effect. Otherwise it is absent. */
   executed?: boolean | undefined;
+  /** The channel group that has exceeded its limit, if the code is `group_limited`. */
+  group?: string | undefined;
   /** The code with which a script refused the call. */
   scriptCode?: number | undefined;
 }
@@ -1137,6 +1139,39 @@ export interface ChannelsGetParams {
   channel: string;
 }
 
+export interface GroupUsage {
+  /** The name of the group, `(no group)` or `(other groups)`. */
+  group: string;
+  /** Publishes, map writes and stream writes. */
+  publishesPerSecond: number;
+  /** Messages delivered to subscribers. */
+  deliveriesPerSecond: number;
+  /** Reads of history, maps and streams. */
+  readsPerSecond: number;
+  /** Operations that `groupLimit` has refused. */
+  limitedPerSecond: number;
+  /** Subscriptions, or null until every node has counted them. */
+  subscriptions: number | null;
+  /** Durable data in all replicas, or null until every node has measured it. */
+  storedBytes: number | null;
+}
+
+export interface ChannelsGroupsResult {
+  /** The group with the largest share of any figure is first. */
+  groups: Array<GroupUsage>;
+  /** Nodes whose usage is missing, because they did not respond, run an older release, or lack `channelGroups`. */
+  unconfirmed: Array<string>;
+  /** The `cursor` of the next page, or null on the last page. */
+  nextCursor: string | null;
+}
+
+export interface ChannelsGroupsParams {
+  /** Maximum number of items. */
+  limit?: number | undefined;
+  /** The `nextCursor` of the previous page. */
+  cursor?: string | undefined;
+}
+
 export interface ChannelsTrafficChannelsItem {
   /** The channel name. */
   channel: string;
@@ -1144,6 +1179,8 @@ export interface ChannelsTrafficChannelsItem {
   publishesPerSecond: number;
   /** Deliveries across the cluster. */
   deliveriesPerSecond: number;
+  /** History and map reads, or null while a node runs an older release. */
+  readsPerSecond: number | null;
 }
 
 export interface ChannelsTrafficResult {
@@ -2055,6 +2092,8 @@ export interface Methods {
   "channels.list": { params: ChannelsListParams; result: ChannelsListResult };
   /** Shows where a channel's subscribers are, and how this node would route a publish to them. */
   "channels.get": { params: ChannelsGetParams; result: ChannelsGetResult };
+  /** Lists the usage of each channel group across the cluster. */
+  "channels.groups": { params: ChannelsGroupsParams; result: ChannelsGroupsResult };
   /** Lists the busiest channels of the last 2 seconds. */
   "channels.traffic": { params: ChannelsTrafficParams; result: ChannelsTrafficResult };
   /** Lists the maps in memory, with or without subscribers. */

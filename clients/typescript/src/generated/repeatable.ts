@@ -26,6 +26,7 @@ export const REPEATABLE_METHODS: ReadonlySet<string> = new Set([
   "queues.list",
   "channels.list",
   "channels.get",
+  "channels.groups",
   "channels.traffic",
   "map.list",
   "streams.list",

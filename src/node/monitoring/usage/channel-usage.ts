@@ -1,16 +1,19 @@
-/** Counts publishes, published bytes and deliveries by channel group, while the `channelGroups` setting is not empty. */
+/** Counts usage by channel group, while the `channelGroups` setting is not empty. */
 import { isInternalChannel, isResumableChannel, RESUMABLE_PREFIX } from '../../../core/channels/internal-names.js';
 import type { UsageCounter } from '../../../core/monitoring/usage-counter.js';
 import type { Cancel, Clock } from '../../../core/ports.js';
 import { GroupPatterns } from './group-patterns.js';
-import type { Figure } from './group-series.js';
-import { GroupTable } from './group-table.js';
+import type { Figure, GroupSeries, Level } from './group-series.js';
+import { GroupTable, type LevelSums } from './group-table.js';
 
-/** The interval at which busy groups can take over labels. */
+/** The interval at which busy groups can take over labels, and for which rates are computed. */
 export const PERIOD_MS = 10_000;
 
 export class ChannelUsage implements UsageCounter {
-  private patterns = new GroupPatterns([]);
+  /** Replaced by each call of `configure`. */
+  patterns = new GroupPatterns([]);
+  /** The levels that have been measured with these patterns. */
+  private readonly measured = new Set<Level>();
   /** Null while counting is off. */
   private table: GroupTable | null = null;
   private cancel: Cancel = () => {};
@@ -25,9 +28,16 @@ export class ChannelUsage implements UsageCounter {
   configure(patterns: readonly string[]): void {
     this.cancel();
     this.patterns = new GroupPatterns(patterns);
+    this.measured.clear();
     this.table?.clear();
     this.table = patterns.length === 0 ? null : (this.table ?? new GroupTable());
     if (this.table !== null) this.beginPeriod(this.table);
+  }
+
+  /** Returns null for a channel without a group. A resumable stream belongs to the group of its name. */
+  groupOf(channel: string): string | null {
+    if (!isInternalChannel(channel)) return this.patterns.groupOf(channel);
+    return isResumableChannel(channel) ? this.patterns.groupOf(channel.slice(RESUMABLE_PREFIX.length)) : null;
   }
 
   published(channel: string, bytes: number): void {
@@ -38,22 +48,49 @@ export class ChannelUsage implements UsageCounter {
     if (this.table !== null && subscribers > 0) this.add(this.table, channel, 0, 0, subscribers);
   }
 
+  read(channel: string): void {
+    this.table?.use(this.groupOf(channel), 1).count('reads', 1);
+  }
+
+  /** Counts operations that `groupLimit` has refused. */
+  limited(group: string, operations: number): void {
+    this.table?.use(group, operations).count('limited', operations);
+  }
+
+  setLevel(level: Level, sums: LevelSums): void {
+    this.table?.setLevel(level, sums);
+    this.measured.add(level);
+  }
+
+  isMeasured(level: Level): boolean {
+    return this.measured.has(level);
+  }
+
+  series(): GroupSeries[] {
+    return this.table?.series() ?? [];
+  }
+
+  /** Returns one level by label, or nothing until it has been measured. */
+  scrapeLevel(level: Level): Map<string, number> {
+    return new Map(this.isMeasured(level) ? this.series().map(({ label, levels }) => [label, levels[level]]) : []);
+  }
+
   /** Returns the values of one counter by label. */
   scrape(figure: Figure): Map<string, number> {
     const now = this.clock.now();
-    return new Map(this.table?.series().map((series) => [series.label, series.scrape(figure, now)]));
+    return new Map(this.series().map((series) => [series.label, series.scrape(figure, now)]));
   }
 
   private add(table: GroupTable, channel: string, publishes: number, bytes: number, deliveries: number): void {
     if (!isInternalChannel(channel)) table.add(this.patterns.groupOf(channel), publishes, bytes, deliveries);
     // Only the writes of a stream are counted, because its readers also receive data without a subscription.
-    else if (publishes > 0 && isResumableChannel(channel))
-      table.add(this.patterns.groupOf(channel.slice(RESUMABLE_PREFIX.length)), publishes, bytes, 0);
+    else if (publishes > 0 && isResumableChannel(channel)) table.add(this.groupOf(channel), publishes, bytes, 0);
   }
 
   private beginPeriod(table: GroupTable): void {
+    const beganAt = this.clock.now();
     this.cancel = this.clock.after(PERIOD_MS, () => {
-      table.endPeriod();
+      table.endPeriod((this.clock.now() - beganAt) / 1000);
       this.beginPeriod(table);
     });
   }

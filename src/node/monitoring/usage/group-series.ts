@@ -1,9 +1,14 @@
-/** The counters of one channel group, and the values that scrapes see. */
+/** The counters and levels of one channel group, and the values that scrapes see. */
 
-export type Figure = 'publishes' | 'bytes' | 'deliveries';
-type Figures = Record<Figure, number>;
+const FIGURES = ['publishes', 'bytes', 'deliveries', 'reads', 'limited'] as const;
+export type Figure = (typeof FIGURES)[number];
+export type Figures = Record<Figure, number>;
 
-const FIGURES: readonly Figure[] = ['publishes', 'bytes', 'deliveries'];
+/** The amounts that census.ts measures. */
+export const LEVELS = ['subscriptions', 'storedBytes'] as const;
+export type Level = (typeof LEVELS)[number];
+
+const zeros = (): Figures => ({ publishes: 0, bytes: 0, deliveries: 0, reads: 0, limited: 0 });
 
 /**
  * A new series is exported as 0 for this long after its first scrape. Prometheus sees no increase in the first value of a
@@ -13,8 +18,13 @@ const FIGURES: readonly Figure[] = ['publishes', 'bytes', 'deliveries'];
 export const ZERO_MS = 15_000;
 
 export class GroupSeries {
-  private readonly counted: Figures = { publishes: 0, bytes: 0, deliveries: 0 };
-  private readonly exported: Figures = { publishes: 0, bytes: 0, deliveries: 0 };
+  readonly levels: Record<Level, number> = { subscriptions: 0, storedBytes: 0 };
+  /** The counts per second in the last complete period. */
+  readonly rates = zeros();
+  private readonly counted = zeros();
+  private readonly exported = zeros();
+  /** The part of `counted` that does not belong to the current period. */
+  private readonly earlier = zeros();
   private firstScrapedAt: number | null = null;
 
   constructor(readonly label: string) {}
@@ -26,6 +36,17 @@ export class GroupSeries {
     counted.deliveries += deliveries;
   }
 
+  count(figure: Figure, amount: number): void {
+    this.counted[figure] += amount;
+  }
+
+  endPeriod(seconds: number): void {
+    for (const figure of FIGURES) {
+      this.rates[figure] = (this.counted[figure] - this.earlier[figure]) / seconds;
+      this.earlier[figure] = this.counted[figure];
+    }
+  }
+
   scrape(figure: Figure, now: number): number {
     this.firstScrapedAt ??= now;
     if (now - this.firstScrapedAt >= ZERO_MS) this.exported[figure] = this.counted[figure];
@@ -33,7 +54,11 @@ export class GroupSeries {
   }
 
   /** Takes over the counts that no scrape has seen from a series that ends, so that the sum of all series stays correct. */
-  inherit({ counted, exported }: GroupSeries): void {
-    for (const figure of FIGURES) this.counted[figure] += counted[figure] - exported[figure];
+  inherit({ counted, exported, levels }: GroupSeries): void {
+    for (const figure of FIGURES) {
+      this.counted[figure] += counted[figure] - exported[figure];
+      this.earlier[figure] += counted[figure] - exported[figure];
+    }
+    for (const level of LEVELS) this.levels[level] += levels[level];
   }
 }

@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { retainedText } from '../../../runtime/retained.js';
 import { Candidates } from './candidates.js';
-import { GroupSeries } from './group-series.js';
+import { GroupSeries, LEVELS, type Level } from './group-series.js';
 
 export const MAX_GROUPS = 1000;
 /** Limits the rate at which invented names create series in Prometheus. */
@@ -14,6 +14,8 @@ export const MAX_REPLACED = 20;
 const REPLACE_FACTOR = 2;
 /** This many published bytes add as much to a group's load as one publish or delivery. */
 const BYTES_PER_LOAD = 1024;
+/** The load that one unit of each level adds in every period. */
+const LEVEL_LOADS: Readonly<Record<Level, number>> = { subscriptions: 1, storedBytes: 1 / 1_048_576 };
 const MAX_LABEL_CHARACTERS = 64;
 
 // These labels contain a space, which no channel name does.
@@ -28,6 +30,13 @@ interface Group {
   peak: number;
 }
 
+/** One level of all groups. `others` belongs to groups whose names are unknown. */
+export interface LevelSums {
+  readonly byName: ReadonlyMap<string, number>;
+  readonly ungrouped: number;
+  readonly others: number;
+}
+
 export class GroupTable {
   private readonly groups = new Map<string, Group>();
   private readonly candidates = new Candidates();
@@ -36,15 +45,27 @@ export class GroupTable {
 
   /** `name` is null for a channel without a group. */
   add(name: string | null, publishes: number, bytes: number, deliveries: number): void {
-    if (name === null) {
-      this.ungrouped.add(publishes, bytes, deliveries);
-      return;
-    }
-    const load = publishes + deliveries + bytes / BYTES_PER_LOAD;
+    this.use(name, publishes + deliveries + bytes / BYTES_PER_LOAD).add(publishes, bytes, deliveries);
+  }
+
+  /** Adds to a group's load, and returns the series in which it is counted. */
+  use(name: string | null, load: number): GroupSeries {
+    if (name === null) return this.ungrouped;
     const group = this.groups.get(name) ?? (this.groups.size < MAX_GROUPS ? this.admit(name, 0) : null);
     if (group === null) this.candidates.add(name, load);
     else group.load += load;
-    (group?.series ?? this.others).add(publishes, bytes, deliveries);
+    return group?.series ?? this.others;
+  }
+
+  setLevel(level: Level, { byName, ungrouped, others }: LevelSums): void {
+    for (const { levels } of this.series()) levels[level] = 0;
+    this.ungrouped.levels[level] = ungrouped;
+    this.others.levels[level] = others;
+    for (const [name, amount] of byName) {
+      // `endPeriod` adds the levels of a labeled group to its load.
+      const series = this.groups.get(name)?.series ?? this.use(name, amount * LEVEL_LOADS[level]);
+      series.levels[level] += amount;
+    }
   }
 
   series(): GroupSeries[] {
@@ -52,8 +73,10 @@ export class GroupTable {
   }
 
   /** Gives the labels of the least busy groups to the busiest groups that had none in this period. */
-  endPeriod(): void {
+  endPeriod(seconds: number): void {
+    for (const series of this.series()) series.endPeriod(seconds);
     for (const group of this.groups.values()) {
+      for (const level of LEVELS) group.load += group.series.levels[level] * LEVEL_LOADS[level];
       group.peak = Math.max(group.load, group.peak / 2);
       group.load = 0;
     }

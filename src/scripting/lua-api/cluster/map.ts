@@ -162,8 +162,8 @@ function readClear(stack: Stack, L: number): WriteArguments {
   return [{ op: 'clear', idempotencyKey: options.utf8('idempotency_key') }, options];
 }
 
-const pushFailure = (stack: Stack, L: number, { reason, problem }: MapFailure): number =>
-  stack.pushFailure(L, problem) + pushFailureCode(stack, L, reason);
+const pushFailure = (stack: Stack, L: number, { reason, problem, limited }: MapFailure): number =>
+  stack.pushFailure(L, problem) + pushFailureCode(stack, L, reason, limited);
 
 export function pushOutcome(stack: Stack, L: number, outcome: MapWriteOutcome): number {
   if (!outcome.ok) return pushFailure(stack, L, outcome) + stack.pushTextOrNil(L, outcome.kind);

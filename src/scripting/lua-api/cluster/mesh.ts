@@ -91,7 +91,7 @@ export function mesh(host: ScriptHost, running: RunningCallback): ModuleFactory 
               if (!outcome.ok)
                 return (
                   stack.pushFailure(L, outcome.problem ?? HISTORY_ERRORS[outcome.reason]) +
-                  pushFailureCode(stack, L, outcome.reason)
+                  pushFailureCode(stack, L, outcome.reason, outcome.limited)
                 );
               const push = (): void => pushTable(stack, L, historyTable(outcome, args.isJson));
               if (args.isJson) return pushSharedJson(stack, L, outcome, push);
@@ -132,7 +132,13 @@ function pushResult(stack: Stack, L: number, result: PublishResult): number {
       );
     case 'refused':
     case 'unknown':
-      return 2 + push(result.problem) + push(undefined) + pushFailureCode(stack, L, result.reason) + push(result.kind);
+      return (
+        2 +
+        push(result.problem) +
+        push(undefined) +
+        pushFailureCode(stack, L, result.reason, result.limited) +
+        push(result.kind)
+      );
   }
 }
 

@@ -1,0 +1,48 @@
+/** The method that returns the usage of each channel group. */
+import * as z from 'zod';
+import { count, method, nextCursor, number, text, texts } from './declaration.js';
+import { pageByIndex } from './params.js';
+
+const groupUsage = z
+  .object({
+    group: text('The name of the group, `(no group)` or `(other groups)`.'),
+    publishesPerSecond: number('Publishes, map writes and stream writes.'),
+    deliveriesPerSecond: number('Messages delivered to subscribers.'),
+    readsPerSecond: number('Reads of history, maps and streams.'),
+    limitedPerSecond: number('Operations that `groupLimit` has refused.'),
+    subscriptions: count('Subscriptions, or null until every node has counted them.').nullable(),
+    storedBytes: count('Durable data in all replicas, or null until every node has measured it.').nullable(),
+  })
+  .meta({ title: 'GroupUsage' });
+
+export type GroupUsage = z.infer<typeof groupUsage>;
+
+export const listGroups = method({
+  summary: 'Lists the usage of each channel group across the cluster.',
+  details: 'It needs the `channelGroups` setting. Each node updates its figures about every 10 seconds.',
+  roles: ['read'],
+  allowsScripts: false,
+  kind: 'read',
+  audit: false,
+  params: z.strictObject(pageByIndex),
+  result: z.object({
+    groups: z.array(groupUsage).describe('The group with the largest share of any figure is first.'),
+    unconfirmed: texts(
+      'Nodes whose usage is missing, because they did not respond, run an older release, or lack `channelGroups`.',
+    ),
+    nextCursor,
+  }),
+  example: {
+    params: {},
+    result: {
+      groups: [
+        {
+          ...{ group: 'acme', publishesPerSecond: 200, deliveriesPerSecond: 900, readsPerSecond: 3 },
+          ...{ limitedPerSecond: 0, subscriptions: 310, storedBytes: 1_900_000 },
+        },
+      ],
+      unconfirmed: [],
+      nextCursor: null,
+    },
+  },
+});

@@ -1,0 +1,106 @@
+/**
+ * Applies the `groupLimit` setting: a token bucket for each channel group, with a burst of one second. A group that empties
+ * its bucket is refused for a while, so that the rest of a batch fails together, and so that the next batches can be refused
+ * without a result for each message.
+ */
+import type { Config } from '../../config/schema.js';
+import { type GroupLimits, overloaded, type PublishRefusal } from '../../core/message/publish-refusal.js';
+import { recordDrop } from '../../core/monitoring/drop-reasons.js';
+import type { Clock, Log, Meter } from '../../core/ports.js';
+import { TokenBucket } from '../../core/util/token-bucket.js';
+import { retainedText } from '../../runtime/retained.js';
+import type { ChannelUsage } from '../monitoring/usage/channel-usage.js';
+
+/** It is shorter than the burst, so a caller that retries somewhat late still gets its whole rate. */
+export const PAUSE_MS = 500;
+/** A bucket that was unused for this long is full, and can be forgotten. */
+const GENERATION_MS = 1000;
+export const MAX_GENERATION_GROUPS = 50_000;
+
+export interface GroupLimitDeps {
+  readonly clock: Pick<Clock, 'now'>;
+  readonly log: Log;
+  readonly meter: Pick<Meter, 'count'>;
+  readonly usage: Pick<ChannelUsage, 'groupOf' | 'limited'>;
+}
+
+interface Bucket {
+  readonly group: string;
+  readonly perSecond: number;
+  readonly tokens: TokenBucket;
+  pausedUntil: number;
+}
+
+export class GroupLimit implements GroupLimits {
+  private perSecond = 0;
+  private overrides = new Map<string, number>();
+  /** The buckets that were used in this generation and in the one before. */
+  private current = new Map<string, Bucket>();
+  private previous = new Map<string, Bucket>();
+  private generationAt = 0;
+
+  constructor(private readonly deps: GroupLimitDeps) {}
+
+  /** Replaces the limits, and refills all buckets. */
+  configure({ perSecond, overrides }: Config['groupLimit']): void {
+    this.perSecond = perSecond;
+    this.overrides = new Map(overrides.flatMap((one) => one.groups.map((group) => [group, one.perSecond] as const)));
+    this.current.clear();
+    this.previous.clear();
+  }
+
+  take(channel: string): PublishRefusal | null {
+    const bucket = this.bucketOf(channel);
+    if (bucket === null) return null;
+    const now = this.deps.clock.now();
+    if (now < bucket.pausedUntil) return this.refuse(bucket, now, 1);
+    const waitSeconds = bucket.tokens.take(now);
+    if (waitSeconds === 0) return null;
+    bucket.pausedUntil = now + Math.max(PAUSE_MS, waitSeconds * 1000);
+    recordDrop(this.deps, 'group_limit', { group: bucket.group, perSecond: bucket.perSecond }, 0);
+    return this.refuse(bucket, now, 1);
+  }
+
+  refuseAll(channels: readonly string[]): PublishRefusal | null {
+    const bucket = channels.length === 0 ? null : this.bucketOf(channels[0]);
+    if (bucket === null) return null;
+    const now = this.deps.clock.now();
+    const isRefused =
+      now < bucket.pausedUntil && channels.every((channel) => this.deps.usage.groupOf(channel) === bucket.group);
+    return isRefused ? this.refuse(bucket, now, channels.length) : null;
+  }
+
+  private refuse({ group, perSecond, pausedUntil }: Bucket, now: number, operations: number): PublishRefusal {
+    this.deps.meter.count('drops_total', operations, 'group_limit');
+    this.deps.usage.limited(group, operations);
+    const { reason, text } = overloaded(
+      `the channel group ${group} has exceeded its limit of ${perSecond} operations per second on this node (groupLimit); retry later`,
+    );
+    return { reason, text, limited: { group, retryAfterSeconds: Math.ceil(pausedUntil - now) / 1000 } };
+  }
+
+  /** Returns null if the channel has no limit. */
+  private bucketOf(channel: string): Bucket | null {
+    if (this.perSecond === 0 && this.overrides.size === 0) return null;
+    const group = this.deps.usage.groupOf(channel);
+    if (group === null) return null;
+    const known = this.current.get(group);
+    if (known !== undefined) return known;
+    const perSecond = this.overrides.get(group) ?? this.perSecond;
+    if (perSecond === 0) return null;
+    const now = this.deps.clock.now();
+    const bucket = this.previous.get(group) ?? {
+      group: retainedText(group),
+      perSecond,
+      tokens: new TokenBucket(perSecond, perSecond, now),
+      pausedUntil: 0,
+    };
+    if (now - this.generationAt >= GENERATION_MS || this.current.size >= MAX_GENERATION_GROUPS) {
+      this.previous = this.current;
+      this.current = new Map();
+      this.generationAt = now;
+    }
+    this.current.set(bucket.group, bucket);
+    return bucket;
+  }
+}

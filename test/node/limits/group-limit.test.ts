@@ -1,0 +1,87 @@
+import t from 'tap';
+import { GroupLimit, MAX_GENERATION_GROUPS, PAUSE_MS } from '../../../src/node/limits/group-limit.js';
+import { ChannelUsage } from '../../../src/node/monitoring/usage/channel-usage.js';
+import { testClock } from '../../core/test-clock.js';
+import { loadSettings } from '../cluster.js';
+
+function setUp(perSecond, overrides = []) {
+  const { clock, pass } = testClock();
+  const usage = new ChannelUsage(clock);
+  usage.configure(['{group}:*']);
+  const seen = { drops: 0, warnings: [] };
+  const log = { warn: (_, fields) => seen.warnings.push(fields) };
+  const limit = new GroupLimit({ clock, usage, log, meter: { count: (_, count) => (seen.drops += count) } });
+  limit.configure({ perSecond, overrides });
+  const accepted = (channel, count) =>
+    Array.from({ length: count }, () => limit.take(channel)).filter((refusal) => refusal === null).length;
+  return { limit, pass, seen, accepted };
+}
+
+t.test('GroupLimit: each group has its own limit, and a channel without a group has none', async (t) => {
+  const { accepted } = setUp(10, [
+    { groups: ['large'], perSecond: 30 },
+    { groups: ['exempt'], perSecond: 0 },
+  ]);
+  const expected = { 'a:1': 10, 'a:2': 0, 'stream a:3': 0, 'b:1': 10, 'large:1': 30, 'exempt:1': 50, lobby: 50 };
+  for (const [channel, count] of Object.entries(expected)) t.equal(accepted(channel, 50), count, channel);
+  t.equal(setUp(0, [{ groups: ['small'], perSecond: 5 }]).accepted('small:1', 50), 5);
+});
+
+for (const perSecond of [1, 100])
+  t.test(`GroupLimit: a caller that retries when it is told to gets ${perSecond} per second`, async (t) => {
+    const { limit, pass } = setUp(perSecond);
+    let [accepted, elapsedMs] = [0, 0];
+    while (elapsedMs < 10_000) {
+      t.equal(limit.take('acme:a'), null);
+      let refusal = null;
+      for (; refusal === null; accepted++) refusal = limit.take('acme:a');
+      pass(refusal.limited.retryAfterSeconds * 1000);
+      elapsedMs += refusal.limited.retryAfterSeconds * 1000;
+    }
+    t.equal(accepted, perSecond === 1 ? 10 : 1050);
+  });
+
+t.test('GroupLimit: refuses a whole call only if all its channels belong to the paused group', async (t) => {
+  const { limit, pass, seen, accepted } = setUp(10);
+  t.equal(limit.refuseAll(['acme:a', 'acme:b']), null);
+  t.equal(accepted('acme:a', 12), 10);
+  pass(200);
+  t.strictSame(limit.refuseAll(['acme:a', 'acme:b']).limited, { group: 'acme', retryAfterSeconds: 0.3 });
+  for (const channels of [[], ['acme:a', 'globex:a'], ['acme:a', 'lobby']]) t.equal(limit.refuseAll(channels), null);
+  t.match(seen, { drops: 4, warnings: [{ reason: 'group_limit', group: 'acme' }] });
+  pass(PAUSE_MS - 200);
+  t.equal(limit.refuseAll(['acme:a']), null);
+});
+
+t.test('GroupLimit: other groups do not reset an active group, and idle groups are forgotten', async (t) => {
+  const { limit, pass, accepted } = setUp(10);
+  accepted('acme:a', 11);
+  for (let i = 0; i < 2.2 * MAX_GENERATION_GROUPS; i++) {
+    limit.take(`${i}:a`);
+    if (i % 20_000 === 0) t.equal(accepted('acme:a', 1), 0);
+  }
+  t.ok(limit.current.size + limit.previous.size <= 2 * MAX_GENERATION_GROUPS);
+  for (const channel of ['x:a', 'y:a']) {
+    pass(1000);
+    limit.take(channel);
+  }
+  t.equal(limit.current.size + limit.previous.size, 2);
+});
+
+t.test('GroupLimit: a new setting applies to the groups in use', async (t) => {
+  const { limit, pass, accepted } = setUp(10);
+  accepted('old:a', 20);
+  pass(1000);
+  accepted('new:a', 20);
+  limit.configure({ perSecond: 15, overrides: [] });
+  t.strictSame([accepted('old:a', 20), accepted('new:a', 20)], [15, 15]);
+});
+
+t.test('groupLimit: refuses a setting that it cannot apply', async (t) => {
+  const load = (groupLimit, channelGroups = ['{group}:*']) => loadSettings('node-1', { channelGroups, groupLimit });
+  const override = { groups: ['acme'], perSecond: 5 };
+  t.throws(() => load({ perSecond: 5 }, []), /channelGroups.*groupLimit applies to no channel/s);
+  t.throws(() => load({ overrides: [override, override] }), /lists acme again/);
+  t.throws(() => load({ overrides: [{ ...override, groups: ['acme:*'] }] }), /the name of one group/);
+  t.throws(() => load({ overrides: [{ groups: ['acme'] }] }), /perSecond/);
+});

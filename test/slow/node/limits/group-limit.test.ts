@@ -1,0 +1,266 @@
+/** Applies `groupLimit` on real nodes, through each protocol and through a gateway, and reads the usage by group. */
+import grpc from '@grpc/grpc-js';
+import { Redis } from 'ioredis';
+import { SignJWT } from 'jose';
+import Pusher from 'pusher';
+import t from 'tap';
+import { top } from '../../../../src/cli/remote/top.js';
+import { GROUP_USAGE } from '../../../../src/core/features.js';
+import { createNodeFrom } from '../../../../src/node/index.js';
+import { PERIOD_MS } from '../../../../src/node/monitoring/usage/channel-usage.js';
+import { createClock } from '../../../../src/runtime/clock.js';
+import { lumeshClient, publishStream } from '../../../api/grpc/lumesh-client.js';
+import { Client, loadSettings, quietLog } from '../../../node/cluster.js';
+import { temporaryDirectory } from '../../../support/directories.js';
+import { currentTuning } from '../../../support/long-timeouts.js';
+import { until } from '../../../support/until.js';
+
+const LIMIT = 3;
+const app = { id: '1', key: 'key', secret: 'only-for-this-test-0123456789abcdef' };
+const bind = { port: 0, bind: '127.0.0.1' };
+const lines = [];
+const nodes = [];
+/** The time of the limits, which stands still unless a test advances it. */
+let limitTime = 0;
+/** The timers of the usage figures run only when a test calls them. */
+const periodTimers = new Set();
+
+const settingsOf = (id, groupLimit = { perSecond: LIMIT, overrides: [{ groups: ['large'], perSecond: 0 }] }) => ({
+  channelGroups: ['{group}:*', '{group}/*', 'cache-{group}'],
+  groupLimit,
+  cluster: { seeds: id === 'node-1' ? [] : [nodes[0].addresses.peers] },
+  ...(id === 'gateway' ? { node: { role: 'gateway' } } : { storage: { directory: `${root}/${id}`, bootstrap: 2 } }),
+  clients: { token: { hmacSecret: app.secret }, subscribe: ['*:*'], publish: ['*:log'], mapWrite: ['*:map'] },
+  servers: [
+    { ...bind, centrifuge: true },
+    { ...bind, protocol: 'pusher', apps: [app] },
+    { ...bind, protocol: 'durable-streams', read: ['*'], write: ['*'] },
+  ],
+  streams: { defaultTtlSeconds: 3600 },
+  history: [
+    { channels: ['*:map'], map: { clients: ['set'] } },
+    { channels: ['*:log'], durable: true },
+  ],
+});
+
+const root = temporaryDirectory(t);
+t.teardown(() => Promise.all(nodes.map((node) => node.close())));
+for (const id of ['node-1', 'node-2', 'gateway']) {
+  const real = createClock();
+  const after = (ms, run) => {
+    if (ms !== PERIOD_MS || !/startCensus|beginPeriod|census\.[jt]s/.test(new Error().stack))
+      return real.after(ms, run);
+    periodTimers.add(run);
+    return () => periodTimers.delete(run);
+  };
+  const clock = Object.assign(Object.create(real), { after });
+  const options = { log: quietLog(lines), clock, tuning: currentTuning() };
+  const node = await createNodeFrom(loadSettings(id, settingsOf(id)), options);
+  const { groupLimit } = node.mesh;
+  groupLimit.deps = { ...groupLimit.deps, clock: { now: () => limitTime } };
+  nodes.push(node);
+}
+await Promise.all(nodes.map(({ ready }) => ready));
+const gateway = nodes[2];
+const { addresses } = gateway;
+const portOf = (address) => address.split(':')[1];
+
+const post = (path, body, node = gateway) =>
+  fetch(`http://${node.addresses.api}${path}`, { method: 'POST', body: JSON.stringify(body) });
+const call = async (method, params, node = gateway) => (await post(`/v2/${method}`, params, node)).json();
+const codeOf = async (method, params) => (await call(method, params)).error?.code ?? 'ok';
+
+function endPeriod() {
+  const timers = [...periodTimers];
+  periodTimers.clear();
+  for (const run of timers) run();
+}
+
+const rpc = lumeshClient(addresses.grpc);
+const redis = new Redis({ port: portOf(addresses.redis), host: '127.0.0.1' });
+const pusher = new Pusher({ ...app, appId: app.id, host: '127.0.0.1', port: portOf(addresses.clients[1]) });
+const token = await new SignJWT({ sub: 'ann' })
+  .setProtectedHeader({ alg: 'HS256' })
+  .setExpirationTime('1h')
+  .sign(Buffer.from(app.secret));
+const browser = await Client.open(addresses.clients[0], `/?token=${token}`);
+const backend = await Client.open(addresses.api, '/ws/v2');
+const centrifuge = await Client.open(addresses.clients[0], '/connection/websocket');
+await centrifuge.request({ id: 1, connect: { token } });
+t.teardown(() => [rpc.close(), redis.disconnect(), browser.close(), backend.close(), centrifuge.close()]);
+
+async function askBrowser(request) {
+  browser.send({ ...request, id: 1 });
+  for (;;) {
+    const response = JSON.parse(await browser.text());
+    if (response.id === 1) return response.code ?? 'ok';
+  }
+}
+const askCentrifuge = async (command) => (await centrifuge.request({ id: 2, ...command })).error?.code ?? 'ok';
+const askServerApi = async (method, params) =>
+  (await (await post(`/api/${method}`, params)).json()).error?.code ?? 'ok';
+const askStream = async (group, method) => {
+  const { status } = await fetch(`http://${addresses.clients[2]}/v1/stream/${group}/a`, {
+    method,
+    headers: { authorization: `Bearer ${token}` },
+  });
+  return status < 300 || status === 404 ? 'ok' : status;
+};
+const outcomeOf = (promise, describe) => promise.then(() => 'ok', describe);
+const data = Buffer.from('1');
+
+/** Each path has the refusal that its caller sees, and a function that makes one operation in a group. */
+const PATHS = {
+  'publish without history': ['group_limited', (g) => codeOf('publish', { channel: `${g}:plain`, data: 1 })],
+  'durable publish': ['group_limited', (g) => codeOf('publish', { channel: `${g}:log`, data: 1 })],
+  history: ['group_limited', (g) => codeOf('history', { channel: `${g}:log` })],
+  'map.set': ['group_limited', (g) => codeOf('map.set', { channel: `${g}:map`, key: 'a', data: 1 })],
+  'map.get': ['group_limited', (g) => codeOf('map.get', { channel: `${g}:map` })],
+  'version 1': [
+    429,
+    async (g) => ({ 200: 'ok', 429: 429 })[(await post('/v1/mesh/publish', { c: `${g}:a`, d: 'x' })).status],
+  ],
+  'WebSocket API': [
+    'group_limited',
+    async (g) => {
+      const request = { jsonrpc: '2.0', method: 'publish', params: { channel: `${g}:plain`, data: 1 }, id: 1 };
+      return (await backend.request(request)).error?.data.code ?? 'ok';
+    },
+  ],
+  'gRPC Publish': [
+    grpc.status.RESOURCE_EXHAUSTED,
+    (g) => new Promise((resolve) => rpc.publish({ channel: `${g}:a`, data }, (error) => resolve(error?.code ?? 'ok'))),
+  ],
+  'gRPC PublishStream': [
+    104,
+    (g) =>
+      new Promise((resolve) =>
+        publishStream(rpc)
+          .on('data', ({ error }) => resolve(error?.code ?? 'ok'))
+          .end({ channel: `${g}:a`, data }),
+      ),
+  ],
+  Redis: [true, (g) => outcomeOf(redis.publish(`${g}:a`, 'x'), ({ message }) => message.includes(`group ${g} `))],
+  'Pusher trigger': [503, (g) => outcomeOf(pusher.trigger(`cache-${g}`, 'event', 'x'), ({ status }) => status)],
+  'Centrifugo API publish': [111, (g) => askServerApi('publish', { channel: `${g}:log`, data: 1 })],
+  'Centrifugo API history': [111, (g) => askServerApi('history', { channel: `${g}:log` })],
+  'Centrifugo client publish': [111, (g) => askCentrifuge({ publish: { channel: `${g}:log`, data: 1 } })],
+  'Lua publish': ['rate_limited', (g) => askBrowser({ op: 'publish', channel: `${g}:log`, data: 1 })],
+  'Lua history': ['rate_limited', (g) => askBrowser({ op: 'history', channel: `${g}:log` })],
+  'Lua map write': [
+    'rate_limited',
+    async (g) => {
+      await askBrowser({ op: 'subscribe', channel: `${g}:map`, map: true });
+      return askBrowser({ op: 'set', channel: `${g}:map`, key: 'a', data: 1 });
+    },
+  ],
+  'stream write': [429, (g) => askStream(g, 'PUT')],
+  'stream read': [429, (g) => askStream(g, 'GET')],
+};
+
+for (const [i, [name, [refusal, operate]]] of Object.entries(PATHS).entries())
+  t.test(`groupLimit: limits ${name} on a gateway, and no other group`, async (t) => {
+    const outcomes = [];
+    for (let n = 0; n <= LIMIT; n++) outcomes.push(await operate(`flood${i}`));
+    outcomes.push(await operate(`other${i}`));
+    limitTime += 500;
+    outcomes.push(await operate(`flood${i}`));
+    t.strictSame(outcomes, ['ok', 'ok', 'ok', refusal, 'ok', 'ok']);
+  });
+
+const LIMITED = { code: 'group_limited', retry: true, retryAfterSeconds: 0.5, executed: false };
+const codesOf = ({ results }) => results.map(({ error }) => error?.code ?? 'ok');
+
+for (const ordered of [false, true])
+  t.test(`groupLimit: counts each item of a batch with ordered: ${ordered}`, async (t) => {
+    const group = `batch-${ordered}`;
+    const publishes = [0, 1, 2, 3, 4].map((data) => ({ channel: `${group}:log`, data }));
+    const other = { channel: `other-${group}:log`, data: 1 };
+    const first = await call('batch', { publishes: [...publishes, other], ordered });
+    t.strictSame(codesOf(first), ['ok', 'ok', 'ok', 'group_limited', 'group_limited', 'ok']);
+    for (const { error } of first.results.slice(3, 5)) t.match(error, { ...LIMITED, group });
+    t.strictSame(codesOf(await call('batch', { publishes: [publishes[0], other], ordered })), ['group_limited', 'ok']);
+    const whole = await post('/v2/batch', { publishes, ordered });
+    t.strictSame([whole.status, whole.headers.get('retry-after')], [429, '1']);
+    t.match((await whole.json()).error, { ...LIMITED, group, message: new RegExp(`${group} .* 3 .*groupLimit`) });
+    const { messages } = await call('history', { channel: `${group}:log` }, nodes[0]);
+    t.strictSame(
+      messages.map(({ data }) => data),
+      ['0', '1', '2'],
+    );
+  });
+
+for (const ordered of [false, true])
+  t.test(`groupLimit: counts each map write of a batch with ordered: ${ordered}`, async (t) => {
+    const mapWrites = [...'abcde'].map((key) => ({ set: { channel: `keys-${ordered}:map`, key, data: 1 } }));
+    const { mapResults } = await call('batch', { mapWrites, ordered });
+    t.strictSame(codesOf({ results: mapResults }), ['ok', 'ok', 'ok', 'group_limited', 'group_limited']);
+    t.match((await call('batch', { mapWrites, ordered })).error, LIMITED);
+  });
+
+t.test('groupLimit: counts each channel of a broadcast, and logs the group', async (t) => {
+  const params = { channels: ['wide:a', 'wide:b', 'wide:c', 'wide:d'], data: 1 };
+  t.strictSame(codesOf(await call('broadcast', params)), ['ok', 'ok', 'ok', 'group_limited']);
+  t.match((await call('broadcast', params)).error, { ...LIMITED, group: 'wide' });
+  const groups = lines.flatMap(({ fields }) => (fields?.reason === 'group_limit' ? (fields.group ?? []) : []));
+  t.strictSame(groups.slice(0, 2), ['flood0', 'flood1']);
+});
+
+t.test('groupLimit: a forbidden write uses none of the limit, and a limited group can be cleaned up', async (t) => {
+  for (let i = 0; i <= LIMIT; i++)
+    t.equal(await askBrowser({ op: 'set', channel: 'victim:map', key: 'a', data: 1 }), 'forbidden');
+  for (let i = 0; i <= LIMIT; i++)
+    t.equal(await codeOf('publish', { channel: 'victim:log', data: 1 }), i < LIMIT ? 'ok' : 'group_limited');
+  t.equal(await askBrowser({ op: 'subscribe', channel: 'victim:log' }), 'ok');
+  t.equal(await codeOf('history.purge', { channel: 'victim:log' }), 'ok');
+});
+
+t.test('groupLimit: follows a reload', async (t) => {
+  const accepted = async () =>
+    codesOf(await call('broadcast', { channels: [...'abcdef'].map((name) => `reloaded:${name}`), data: 1 })).filter(
+      (code) => code === 'ok',
+    ).length;
+  t.equal(await accepted(), LIMIT);
+  gateway.reload(loadSettings('gateway', settingsOf('gateway', { perSecond: 5 })));
+  t.equal(await accepted(), 5);
+  gateway.reload(loadSettings('gateway', settingsOf('gateway')));
+});
+
+async function printTop() {
+  let text = '';
+  await top({ api: `http://${addresses.api}`, interval: 0.01, once: true }, (printed) => (text += printed));
+  return text;
+}
+
+t.test('Usage: names the group with the most reads, subscriptions and stored bytes', async (t) => {
+  for (let i = 0; i < 20; i++) await askBrowser({ op: 'subscribe', channel: `large:${i}` });
+  await call('publish', { channel: 'large:log', data: 'x'.repeat(50_000) });
+  t.strictSame((await call('channels.groups', {})).groups, []);
+  endPeriod();
+  await until(async () => (await call('channels.groups', {})).groups[0]?.storedBytes !== null, 'the stores are read');
+  for (const node of nodes) await call('history', { channel: 'large:log' }, node);
+  endPeriod();
+  const { groups, unconfirmed } = await call('channels.groups', {});
+  t.match(groups[0], { group: 'large', publishesPerSecond: 0, subscriptions: 20 });
+  t.strictSame([groups[0].readsPerSecond > 0, Math.round(groups[0].storedBytes / 50_000), unconfirmed], [true, 2, []]);
+  t.match(await printTop(), /\nGROUP .* READS\/S .* SUBSCRIPTIONS +STORED\nlarge .* 20 +9\d\.\d KB\n/);
+  const metricsOf = async (node) => (await fetch(`http://${node.addresses.api}/metrics`)).text();
+  t.match(await metricsOf(gateway), /^lumesh_channel_group_subscriptions\{group="large"\} 20$/m);
+  t.match(await metricsOf(nodes[0]), /^lumesh_channel_group_stored_bytes\{group="large"\} 50\d{3}$/m);
+  await until(async () => {
+    await call('history', { channel: 'large:log', limit: 0 });
+    return (await call('channels.traffic', {})).channels[0]?.readsPerSecond > 0;
+  }, 'the traffic has a window with reads');
+  t.match(await printTop(), /READS\/S\nlarge:log +0 +0 +\d/);
+});
+
+t.test('Usage: says which figures are incomplete while a node lacks the feature', async (t) => {
+  const peer = gateway.mesh.parts.peers.find('node-2');
+  peer.supports = (feature) => feature !== GROUP_USAGE && Object.getPrototypeOf(peer).supports.call(peer, feature);
+  t.strictSame((await call('channels.groups', {})).unconfirmed, ['node-2']);
+  t.match(await printTop(), /These figures do not include node-2\./);
+  await until(async () => {
+    await call('history', { channel: 'large:log', limit: 0 });
+    return (await call('channels.traffic', {})).channels[0]?.readsPerSecond === null;
+  }, 'the reads are unknown');
+});
