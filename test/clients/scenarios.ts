@@ -9,6 +9,7 @@ import { until } from '../support/until.js';
 import { CALL_SCENARIOS } from './call-scenarios.js';
 import { type Context, LIMITED_LOGIN, LOGIN, TOKEN_SECRET, WEBHOOK_SECRETS } from './context.js';
 import { Driver } from './driver.js';
+import { GROUP_SCENARIOS } from './group-scenarios.js';
 import { WORKER_SCENARIOS } from './worker-scenarios.js';
 
 export interface Runtime {
@@ -63,6 +64,8 @@ export async function runScenarios(t: Test, runtimes: readonly Runtime[]): Promi
     `history=${JSON.stringify(history)}`,
     `access.users=${JSON.stringify(users)}`,
     'access.metrics=open',
+    'channelGroups=["{group}:*"]',
+    'groupLimit.perSecond=10',
     `clients=${JSON.stringify({ token: { hmacSecret: TOKEN_SECRET }, subscribe: ['room.*'] })}`,
     `presence.webhooks=${JSON.stringify(webhooks)}`,
     `consumers.webhooks=${JSON.stringify([{ ...webhooks[0], channel: 'orders.hook', consumer: 'hook' }])}`,
@@ -85,7 +88,7 @@ export async function runScenarios(t: Test, runtimes: readonly Runtime[]): Promi
         NODE_USE_ENV_PROXY: '1',
         NODE_NO_WARNINGS: '1',
       });
-      for (const [title, scenario] of Object.entries({ ...CALL_SCENARIOS, ...WORKER_SCENARIOS })) {
+      for (const [title, scenario] of Object.entries({ ...CALL_SCENARIOS, ...GROUP_SCENARIOS, ...WORKER_SCENARIOS })) {
         if (except?.test(title)) continue;
         await t.test(title, async (t) => {
           await until(async () => (await Promise.all(cluster.nodes.map((node) => node.isReady()))).every(Boolean));

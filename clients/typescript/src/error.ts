@@ -8,6 +8,7 @@ export interface ErrorDetails {
   readonly field?: string | undefined;
   readonly retryAfterSeconds?: number | undefined;
   readonly executed?: boolean | undefined;
+  readonly group?: string | undefined;
   readonly scriptCode?: number | undefined;
 }
 
@@ -27,6 +28,8 @@ export class LumeshError extends Error {
   readonly retryAfterSeconds: number | undefined;
   /** False if no attempt of the call had any effect. If it is undefined, the call may have been executed. */
   executed: false | undefined;
+  /** The channel group that has exceeded its limit, if `code` is `group_limited`. */
+  readonly group: string | undefined;
   /** The script's own code, if `code` is `script_refused`. */
   readonly scriptCode: number | undefined;
 
@@ -50,6 +53,7 @@ export class LumeshError extends Error {
     this.field = details.field;
     this.retryAfterSeconds = details.retryAfterSeconds;
     this.executed = details.executed === false ? false : undefined;
+    this.group = details.group;
     this.scriptCode = details.scriptCode;
   }
 }

@@ -35,9 +35,9 @@ export async function broadcastInParts(
     } catch (error) {
       if (!(error instanceof LumeshError)) throw error;
       if (isCausedByNames(error) && part.length > 1) return resultsOfSplit(part);
-      const { code, message, retry, field, retryAfterSeconds, executed } = error;
-      const details = { code, message, retry, field, retryAfterSeconds, executed };
-      if (!isCausedByNames(error)) failure = details;
+      const { code, message, retry, field, retryAfterSeconds, executed, group } = error;
+      const details = { code, message, retry, field, retryAfterSeconds, executed, ...(group && { group }) };
+      if (!isCausedByNames(error) && group === undefined) failure = details;
       return failAll(part, details);
     }
   };
@@ -71,8 +71,8 @@ function isCausedByNames({ code, field, message }: LumeshError): boolean {
 
 const failAll = (channels: string[], error: api.ApiError): Results => channels.map((channel) => ({ channel, error }));
 
-/** Returns one of the errors if every channel has failed temporarily. */
+/** Returns one of the errors if every channel has failed temporarily. A group's limit says nothing about the other parts. */
 function outageOf(results: Results): api.ApiError | undefined {
   const errors = results.map((result) => ('error' in result ? result.error : undefined));
-  return errors.every((error) => error?.retry) ? errors[0] : undefined;
+  return errors.every((error) => error?.retry && error.group === undefined) ? errors[0] : undefined;
 }

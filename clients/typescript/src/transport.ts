@@ -7,6 +7,7 @@ import type { HttpResponse, Post, Stage } from './exchange.js';
 import { ExpiringSlots } from './expiring-slots.js';
 import { Failover } from './failover.js';
 import { IS_WORKERD, isNextSignal } from './fetch-http.js';
+import { GroupTurns } from './group-turns.js';
 import { createPost, type Fetch } from './http.js';
 import { checkCount, checkDuration, checkNoOthers } from './options.js';
 import { parseResponse } from './response.js';
@@ -66,6 +67,11 @@ interface AttemptLimits {
   readonly isRetry: boolean;
 }
 
+/** The turn that a call holds from its first `group_limited` until it ends. */
+interface Turn {
+  release: Release | null;
+}
+
 interface Endpoint {
   readonly url: string;
   readonly post: Post;
@@ -91,6 +97,8 @@ export class Transport {
   private readonly attemptTimeoutSeconds: number;
   private readonly slots: SlotPool;
   private readonly congestion: Congestion;
+  /** Null in Cloudflare Workers, where an abandoned call would never give its turn back. */
+  private readonly groupTurns: GroupTurns | null;
   /** The index of the URL that the next attempt uses. */
   private current = 0;
 
@@ -113,6 +121,7 @@ export class Transport {
     const count = checkCount('maxInFlight', maxInFlight ?? (IS_WORKERD ? MAX_IN_FLIGHT : 256), MAX_IN_FLIGHT);
     this.congestion = new Congestion(count);
     this.slots = IS_WORKERD ? new ExpiringSlots(count, this.attemptTimeoutSeconds) : new Slots(this.congestion);
+    this.groupTurns = IS_WORKERD ? null : new GroupTurns(count);
   }
 
   get addressCount(): number {
@@ -121,6 +130,15 @@ export class Transport {
 
   /** Runs `attempt` until it succeeds, fails permanently, or has no time left. Rejects with its last error. */
   async retry<T>(options: RetryOptions, attempt: (send: Send) => Promise<T>): Promise<T> {
+    const turn: Turn = { release: null };
+    try {
+      return await this.runAttempts(options, attempt, turn);
+    } finally {
+      turn.release?.();
+    }
+  }
+
+  private async runAttempts<T>(options: RetryOptions, attempt: (send: Send) => Promise<T>, turn: Turn): Promise<T> {
     const { signal, isRepeatable, waitSeconds = 0, needsSlot = waitSeconds === 0 } = options;
     const timeoutSeconds = checkDuration('timeoutSeconds', options.timeoutSeconds ?? this.timeoutSeconds);
     const attemptSeconds = Math.min(options.attemptTimeoutSeconds ?? Infinity, this.attemptTimeoutSeconds);
@@ -148,8 +166,8 @@ export class Transport {
         if (!(error instanceof LumeshError && (error.retry || error.code === 'invalid_response'))) throw error;
         lastError = error;
         failover.recordFailure(error);
-        // Concurrent calls that fail on the same node move on by one node, not by one each.
-        if (this.current === node) this.current = (node + 1) % this.endpoints.length;
+        // Concurrent calls that fail on the same node move on by one node, not by one each. The node of a limited group is healthy.
+        if (this.current === node && error.group === undefined) this.current = (node + 1) % this.endpoints.length;
       } finally {
         release?.();
       }
@@ -158,18 +176,25 @@ export class Transport {
       // After an invalid response, only another address can help.
       const canHelp = lastError.retry || failures < this.endpoints.length;
       if (isOver || !canHelp || !(isRepeatable || lastError.executed === false)) throw lastError;
-      await sleep(delaySeconds, signal);
+      const retryAt = performance.now() + delaySeconds * 1000;
+      if (lastError.group !== undefined && this.groupTurns !== null && turn.release === null) {
+        turn.release = await this.groupTurns.take(lastError.group, secondsLeft() - MIN_ATTEMPT_SECONDS, signal);
+        signal?.throwIfAborted();
+        if (turn.release === null) throw lastError;
+      }
+      await sleep(Math.max(retryAt - performance.now(), 0) / 1000, signal);
     }
   }
 
   /** Returns the seconds to wait after a number of failures. They are random, so that backends do not retry in step. */
-  retryDelay({ code, retryAfterSeconds = 0 }: LumeshError, failures: number, maxSeconds = Infinity): number {
+  retryDelay({ code, group, retryAfterSeconds = 0 }: LumeshError, failures: number, maxSeconds = Infinity): number {
     // The Retry-After of a proxy says nothing about the addresses that have not been tried. It is often a fixed value, so
     // it is no reason to give up either.
     if (code === 'unreachable' && (failures < this.endpoints.length || retryAfterSeconds > maxSeconds))
       return backoffSeconds(failures);
     const jitter = (Math.random() / 2) * Math.max(Math.min(retryAfterSeconds, maxSeconds - retryAfterSeconds), 0);
-    return Math.max(backoffSeconds(failures), retryAfterSeconds + jitter);
+    // With a growing delay, a limited group would not get the rate that it is allowed.
+    return Math.max(backoffSeconds(group === undefined ? failures : 1), retryAfterSeconds + jitter);
   }
 
   private async waitForSlot(

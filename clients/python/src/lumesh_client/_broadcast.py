@@ -46,7 +46,8 @@ class Broadcast:
         size = self._sizes.pop()
         self.result.results.extend(part.results)
         errors = [one.error for one in part.results if isinstance(one, api.PublishFailure) and one.error.retry]
-        if size > 1 and len(errors) == size:
+        # The limit of one group says nothing about the other parts.
+        if size > 1 and len(errors) == size and all(error.group is None for error in errors):
             self._stop(errors[0])
 
     def fail(self, error: LumeshError) -> None:
@@ -64,9 +65,10 @@ class Broadcast:
             field=error.field,
             retry_after_seconds=error.retry_after_seconds,
             executed=error.executed,
+            group=error.group,
         )
         self._fail_next(size, failure)
-        if not _is_caused_by_names(error):
+        if not _is_caused_by_names(error) and error.group is None:
             self._stop(failure)
 
     def _stop(self, cause: api.ApiError) -> None:

@@ -8,7 +8,7 @@ class LumeshError(Exception):
     `not_recovered`, `lease_lost`, `job_timeout` or `invalid_signature`. `retry` is true if repeating the call can help,
     and `field` names the parameter that caused the error, as the API spells it. `executed` is False if no attempt
     of the call had any effect, and None if the call may have been executed. `script_code` is the script's own
-    code if `code` is `script_refused`.
+    code if `code` is `script_refused`, and `group` is the channel group if it is `group_limited`.
     """
 
     def __init__(
@@ -20,6 +20,7 @@ class LumeshError(Exception):
         retry_after_seconds: float | None = None,
         executed: bool | None = None,
         script_code: int | None = None,
+        group: str | None = None,
     ) -> None:
         super().__init__(code, message)
         self.code = code
@@ -29,6 +30,7 @@ class LumeshError(Exception):
         self.retry_after_seconds = retry_after_seconds
         self.executed = executed
         self.script_code = script_code
+        self.group = group
 
     def __str__(self) -> str:
         return f"{self.message} ({self.code})"

@@ -21,6 +21,7 @@ def to_exception(error: api.ApiError) -> LumeshError:
         error.retry_after_seconds,
         error.executed,
         error.script_code,
+        error.group,
     )
 
 

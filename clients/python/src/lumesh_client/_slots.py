@@ -2,13 +2,25 @@
 
 A retry has already waited once and has less time left, so it must not wait behind all newer calls. First attempts
 therefore pass through a queue, from which only one at a time competes with the retries for a slot.
+
+After `group_limited`, a call needs one of its channel group's turns, and keeps it until the call ends. Otherwise, the
+retries of a large backlog would take the slots of the other groups, only to be refused again.
 """
 
 import asyncio
+import math
 import threading
 import time
+from weakref import WeakValueDictionary
 
 from ._congestion import Congestion
+
+MAX_TURNS = 32
+MAX_SHARE_OF_SLOTS = 1 / 4
+
+
+def _turns_for(slots: int) -> int:
+    return min(MAX_TURNS, math.ceil(slots * MAX_SHARE_OF_SLOTS))
 
 
 class Slots:
@@ -16,6 +28,15 @@ class Slots:
         self.congestion = Congestion(count)
         self._free = threading.Semaphore(count)
         self._queue = threading.Lock()
+        self._turns = _turns_for(count)
+        self._groups: WeakValueDictionary[str, threading.Semaphore] = WeakValueDictionary()
+        self._groups_lock = threading.Lock()
+
+    def take_turn(self, group: str, seconds: float) -> threading.Semaphore | None:
+        """Returns the semaphore that the caller must release, or None if no turn becomes free in time."""
+        with self._groups_lock:
+            turns = self._groups.setdefault(group, threading.Semaphore(self._turns))
+        return turns if turns.acquire(timeout=seconds) else None
 
     def acquire(self, seconds: float, *, is_retry: bool) -> bool:
         """Returns False if no slot becomes free in time."""
@@ -44,6 +65,17 @@ class AsyncSlots:
         self._free = asyncio.Semaphore(count)
         # Unlike a lock, a semaphore still counts as locked while it passes from one waiter to the next.
         self._queue = asyncio.Semaphore(1)
+        self._turns = _turns_for(count)
+        self._groups: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
+
+    async def take_turn(self, group: str, seconds: float) -> asyncio.Semaphore | None:
+        """Returns the semaphore that the caller must release, or None if no turn becomes free in time."""
+        turns = self._groups.setdefault(group, asyncio.Semaphore(self._turns))
+        try:
+            await asyncio.wait_for(turns.acquire(), seconds)
+        except asyncio.TimeoutError:
+            return None
+        return turns
 
     async def acquire(self, seconds: float, *, is_retry: bool) -> bool:
         """Returns False if no slot becomes free in time."""

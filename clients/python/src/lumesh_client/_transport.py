@@ -3,6 +3,7 @@
 import asyncio
 import json
 import random
+import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -49,7 +50,9 @@ class Cluster:
 
     def retry_delay(self, error: LumeshError, failures: int, max_seconds: float = float("inf")) -> float:
         """Returns the delay after a number of failures. It is random, so that backends do not retry in step."""
-        backoff = min(FIRST_BACKOFF_SECONDS * 2.0 ** min(failures - 1, 16), MAX_BACKOFF_SECONDS)
+        # With a growing delay, a limited group would not get the rate that it is allowed.
+        doublings = min(failures - 1, 16) if error.group is None else 0
+        backoff = min(FIRST_BACKOFF_SECONDS * 2.0**doublings, MAX_BACKOFF_SECONDS)
         backoff *= random.uniform(0.5, 1)
         requested = error.retry_after_seconds or 0
         # The Retry-After of a proxy says nothing about the addresses that have not been tried. It is often a fixed
@@ -109,9 +112,24 @@ class Attempts(Generic[ResultT]):
         """The monotonic time at which the latest attempt began."""
         self._needs_slot = needs_slot and not wait_seconds
         self._last_error: LumeshError | None = None
+        self._turn: threading.Semaphore | asyncio.Semaphore | None = None
         self._encode()
 
     def run(self, pools: Pools) -> ResultT:
+        try:
+            return self._run(pools)
+        finally:
+            self._end_turn()
+
+    async def run_async(self, pools: AsyncPools) -> ResultT:
+        if is_in_trio():
+            return await run_in_asyncio(lambda: self.run_async(pools))
+        try:
+            return await self._run_async(pools)
+        finally:
+            self._end_turn()
+
+    def _run(self, pools: Pools) -> ResultT:
         while True:
             pool = pools.current()
             asked_at = time.monotonic()
@@ -129,12 +147,15 @@ class Attempts(Generic[ResultT]):
             finally:
                 if self._needs_slot:
                     pool.slots.release()
-            time.sleep(delay)
+            retry_at = time.monotonic() + delay
+            if (group := self._group_needing_turn()) is not None:
+                self._turn = pool.slots.take_turn(group, self._turn_seconds())
+                if self._turn is None:
+                    break
+            time.sleep(max(retry_at - time.monotonic(), 0))
         return self._give_up_waiting()
 
-    async def run_async(self, pools: AsyncPools) -> ResultT:
-        if is_in_trio():
-            return await run_in_asyncio(lambda: self.run_async(pools))
+    async def _run_async(self, pools: AsyncPools) -> ResultT:
         while True:
             pool = await pools.current()
             asked_at = time.monotonic()
@@ -152,8 +173,23 @@ class Attempts(Generic[ResultT]):
             finally:
                 if self._needs_slot:
                     pool.slots.release()
-            await asyncio.sleep(delay)
+            retry_at = time.monotonic() + delay
+            if (group := self._group_needing_turn()) is not None:
+                self._turn = await pool.slots.take_turn(group, self._turn_seconds())
+                if self._turn is None:
+                    break
+            await asyncio.sleep(max(retry_at - time.monotonic(), 0))
         return self._give_up_waiting()
+
+    def _group_needing_turn(self) -> str | None:
+        return self._last_error.group if self._last_error is not None and self._turn is None else None
+
+    def _turn_seconds(self) -> float:
+        return min(max(self._seconds_left() - MIN_ATTEMPT_SECONDS, 0.001), MAX_WAIT_SECONDS)
+
+    def _end_turn(self) -> None:
+        if self._turn is not None:
+            self._turn.release()
 
     def _seconds_left(self) -> float:
         return max(self._deadline - time.monotonic(), 0.001)
@@ -215,8 +251,9 @@ class Attempts(Generic[ResultT]):
         if not error.retry and error.code != "invalid_response":
             return None
         nodes = len(self._cluster.endpoints)
-        # Concurrent calls that fail on the same node move on by one node, not by one each.
-        if self._cluster.current == self._node:
+        # Concurrent calls that fail on the same node move on by one node, not by one each. The node of a limited
+        # group is healthy.
+        if self._cluster.current == self._node and error.group is None:
             self._cluster.current = (self._node + 1) % nodes
         self._failures += 1
         self._failover.record_failure(error)
