@@ -87,7 +87,8 @@ async function measure(system, hasLimit) {
   const capacity = BATCH * (await unlimited.saturate(2 * NODES, duration(4)));
   const rate = quick ? 20 : (MULTIPLE * capacity) / BATCH;
   const [quiet, withLimit, withoutLimit] = [[], [], []];
-  await observe(publish, duration(4), [], hasLimit ? { load: limited, rate } : null);
+  // The nodes compile the path of a refusal, and compact what the capacity run has stored.
+  await observe(publish, duration(12), [], hasLimit ? { load: limited, rate } : null);
   for (let turn = 0; hasLimit && turn < TURNS; turn++) {
     await observe(publish, duration(3), quiet, null);
     await observe(publish, duration(3), withLimit, { load: limited, rate });

@@ -29,8 +29,10 @@ export function reportRefusedCall(
   publishObserver?.refused({ channels: channelsIn(params), address, reason: error.kind, text });
 }
 
+const listOf = (value: unknown) => (Array.isArray(value) ? value : []);
+
 function channelsIn({ channel, channels, c, publishes, mapWrites }: Fields): readonly unknown[] {
-  const items = [publishes, mapWrites].filter(Array.isArray).flat();
+  const items = listOf(publishes).concat(listOf(mapWrites));
   if (items.length > 0) return items.map((one) => (one?.set ?? one?.remove ?? one)?.channel);
   const named = channel ?? channels ?? c;
   return Array.isArray(named) ? named : [named];

@@ -29,16 +29,24 @@ export function depthProblem(text: string, maxDepth = MAX_JSON_DEPTH): string | 
   if (text.length <= MAX_JSON_DEPTH || countUpToLimit(text, '[') + countUpToLimit(text, '{') <= MAX_JSON_DEPTH)
     return null;
   let depth = 0;
-  let inString = false;
   for (let i = 0; i < text.length; i++) {
     const char = text[i];
-    if (char === '"') inString = !inString;
-    else if (inString) i += char === '\\' ? 1 : 0;
+    if (char === '"') i = endOfString(text, i);
     else if (char === ']' || char === '}') depth--;
     else if ((char === '[' || char === '{') && ++depth > maxDepth)
       return `JSON is nested more than ${maxDepth} levels deep`;
   }
   return null;
+}
+
+/** Returns the index of the quotation mark that closes the string at `start`, or the length of the text if there is none. */
+function endOfString(text: string, start: number): number {
+  for (let end = text.indexOf('"', start + 1); end >= 0; end = text.indexOf('"', end + 1)) {
+    let backslashes = 0;
+    while (text[end - 1 - backslashes] === '\\') backslashes++;
+    if (backslashes % 2 === 0) return end;
+  }
+  return text.length;
 }
 
 /**
