@@ -167,7 +167,6 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
     meter: metrics,
     unfinished,
     publish: config.api.tracing ? tracedScripts(mesh.publish) : mesh.publish,
-    unlimitedMaps: mesh.unlimitedMaps,
     connection,
     queuePush: queue.push.bind(queue),
     revocations: revoked,

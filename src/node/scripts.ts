@@ -7,7 +7,6 @@ import { ConfigError, type Problem } from '../config/errors.js';
 import type { Loaded } from '../config/load.js';
 import type { ServerConfig } from '../config/schema.js';
 import { type ScriptSlot, scriptSlots } from '../config/script-slots.js';
-import type { Mesh } from '../core/mesh/mesh.js';
 import type { ClientSubscribeOptions, SubscribeOptions } from '../core/message/message.js';
 import { MeshError } from '../errors.js';
 import { packagePath } from '../runtime/package-path.js';
@@ -22,6 +21,7 @@ import type { ClientRouter } from './clients/client-router.js';
 import type { SubscriptionDispatch } from './clients/subscription-dispatch.js';
 import { ClusterClock } from './cluster-clock.js';
 import type { CleanupStack } from './lifecycle/cleanup-stack.js';
+import type { MeteredMesh } from './limits/metered-mesh.js';
 
 /**
  * Returns the scripts in the order of `scriptSlots`. Throws a ConfigError with every problem if a setting is missing, and
@@ -77,7 +77,6 @@ type PassThrough = Pick<
   | 'meter'
   | 'unfinished'
   | 'publish'
-  | 'unlimitedMaps'
   | 'connection'
   | 'queuePush'
   | 'revocations'
@@ -85,7 +84,7 @@ type PassThrough = Pick<
 >;
 
 export function createScriptHost(
-  mesh: Mesh,
+  mesh: MeteredMesh,
   subscriptions: SubscriptionDispatch,
   router: ClientRouter,
   passThrough: PassThrough,
@@ -103,6 +102,7 @@ export function createScriptHost(
     rules: mesh.rules,
     history: mesh.history,
     maps: mesh.maps,
+    unlimitedMaps: mesh.unlimitedMaps,
     clusterClock: new ClusterClock(mesh.cluster, passThrough.log),
     declarations: new Declarations(mesh.cluster),
     presence: mesh.presence,

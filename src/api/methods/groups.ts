@@ -21,7 +21,7 @@ export const listGroups = method({
   summary: 'Lists the usage of each channel group across the cluster.',
   details: 'It needs the `channelGroups` setting. Each node updates its figures about every 10 seconds.',
   roles: ['read'],
-  allowsScripts: false,
+  allowsScripts: true,
   kind: 'read',
   audit: false,
   params: z.strictObject(pageByIndex),

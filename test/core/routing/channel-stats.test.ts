@@ -24,8 +24,8 @@ t.test('ChannelStats: counts only while being read and reports the busiest chann
   load();
   run(2000);
   const [first, second, third, ...others] = traffic.sample();
-  t.strictSame(first, { channel: 'wide', publishes: 1, deliveries: 500 });
-  t.strictSame(second, { channel: 'busy', publishes: 20, deliveries: 20 });
+  t.strictSame(first, { channel: 'wide', publishes: 1, deliveries: 500, reads: 0 });
+  t.strictSame(second, { channel: 'busy', publishes: 20, deliveries: 20, reads: 0 });
   t.match([third.channel, others.length], ['quiet', 197], 'channels after the first 20,000 are ignored');
   run(2000);
   t.strictSame(traffic.sample(), [], 'an idle window reports no channels');

@@ -16,7 +16,8 @@ const textOf = async (node: RunningNode) => (await fetch(`http://${node.addresse
 /** Returns the publishes, bytes and deliveries of each group that has any, by its escaped label. */
 function usageIn(text: string): Record<string, number[]> {
   const usage: Record<string, number[]> = {};
-  const series = /^lumesh_channel_group_(\w+)_total\{(?:node="[^"]*",)?group="(.*)"\} ([1-9]\d*)$/gm;
+  const series =
+    /^lumesh_channel_group_(publishes|published_bytes|deliveries)_total\{(?:node="[^"]*",)?group="(.*)"\} ([1-9]\d*)$/gm;
   for (const [, figure, group, value] of text.matchAll(series)) {
     usage[group] ??= [0, 0, 0];
     usage[group][['publishes', 'published_bytes', 'deliveries'].indexOf(figure)] += Number(value);
