@@ -2,6 +2,6 @@
 import { exponentialBackoff } from '../core/util/backoff.js';
 
 const FIRST_MS = 100;
-const MAX_MS = 5000;
+export const MAX_BACKOFF_MS = 5000;
 
-export const backoffMs = (failures: number): number => exponentialBackoff(failures, FIRST_MS, MAX_MS);
+export const backoffMs = (failures: number): number => exponentialBackoff(failures, FIRST_MS, MAX_BACKOFF_MS);

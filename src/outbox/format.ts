@@ -21,8 +21,27 @@ export interface Call {
   readonly channels: readonly string[];
   /** A barrier changes the access of clients, so all later rows wait for it. */
   readonly isBarrier: boolean;
+  /** True for a barrier that only ends access. Consecutive ones do not wait for each other. */
+  readonly onlyEndsAccess?: boolean;
+  /** Set if the call can share a batch, in which it is one item for each of its channels. */
+  readonly batching?: Batching;
   /** Set if the row must not be sent, because it is invalid or has no effect. */
   readonly outcome?: Outcome;
+}
+
+export interface Batching {
+  /** Only calls for the same list of a request share a batch. */
+  readonly list: string;
+  /** False if the message bypasses the history of its channel. */
+  readonly isStored: boolean;
+  readonly mapWrite?: MapKeyWrite;
+}
+
+export interface MapKeyWrite {
+  readonly key: string;
+  readonly mayBeSuppressed: boolean;
+  /** Set, possibly to an empty string, if a version is the only condition of the write. */
+  readonly versionEpoch?: string;
 }
 
 /** The row can never succeed as it is. */
@@ -36,12 +55,17 @@ interface Failure {
 export type Outcome =
   | {
       readonly kind: 'confirmed';
-      /** True if the cluster has recorded an idempotency key, so that repeating the call has no effect. */
+      /** True if repeating the call has no effect, so later rows need not wait until this one is deleted. */
       readonly isDeduplicated: boolean;
-      /** True if the next rows of the call's channel may share an ordered batch. */
+      /** True if the next rows of the call's channels may share an ordered batch. */
       readonly allowsOrderedBatch?: boolean;
     }
-  | { readonly kind: 'retry'; readonly problem: string }
+  | {
+      readonly kind: 'retry';
+      readonly problem: string;
+      /** Set if a rate limit has refused the call. The row is sent again after this time, and does not count as failing. */
+      readonly afterMs?: number;
+    }
   | Failure;
 
 export type JsonObject = Readonly<Record<string, unknown>>;
@@ -53,7 +77,6 @@ export interface Format {
   createTable(name: string): string;
   /** `key` is the idempotency key for a payload that has none. */
   parse(row: Row, key: string): Call;
-  canBatch(call: Call): boolean;
   /** `isOrdered` is true if several calls have the same channel, which only happens after `allowsOrderedBatch`. */
   request(calls: readonly Call[], isOrdered: boolean): { readonly path: string; readonly body: string };
   /** Reads a response with status 200. An outcome is null if the response is not what the API returns for that call. */

@@ -1,5 +1,5 @@
 /**
- * Holds the rows that the relay has read, and decides which of them may be sent. It does no I/O.
+ * Holds the rows that the relay has read. It does no I/O, and order.ts decides which of them may be sent.
  *
  * The order relies on one invariant: a row is in the queue only if every earlier row that it must wait for is in the queue or has
  * finished. A row that must be retried leaves the queue together with the rows that wait for it. They are read again later, so they
@@ -8,6 +8,7 @@
 import { LinkedMap } from '../core/util/linked-map.js';
 import { backoffMs } from './backoff.js';
 import type { Call, Outcome, Row } from './format.js';
+import { nextBatches, StoppedChannels } from './order.js';
 
 /** No more rows are read while the queue has this many rows, bytes or different channels. */
 const MAX_ROWS = 3000;
@@ -27,15 +28,14 @@ export interface Entry {
   readonly call: Call;
   /** Number of earlier attempts that have failed. */
   readonly failures: number;
-  /** Number of barriers that were added before this entry. */
-  readonly barriers: number;
+  readonly channels: readonly Channel[];
   isSent: boolean;
-  /** Number of its channels that have an earlier entry. */
-  blockedChannels: number;
 }
 
-interface Channel {
-  readonly entries: Entry[];
+export interface Channel {
+  readonly name: string;
+  /** The number of its entries. */
+  rows: number;
   /** The fraction of the queue's capacity that these entries use. */
   share: number;
   /** Copied from the channel's last outcome. It is reset when the channel has no entries, because history rules can change. */
@@ -73,7 +73,6 @@ export class RowQueue {
   /** The outcomes that have not been written to the table, by row ID. */
   private readonly unsaved = new Map<string, Finished>();
   private readonly retries = new LinkedMap<string, Retry>(MAX_SKIPPED);
-  private barriers = 0;
   /** Number of rows that have ever been added. */
   added = 0;
   /** True if a channel with a backlog is about to run out of rows. Reading now overlaps with its last batches. */
@@ -134,55 +133,33 @@ export class RowQueue {
     return rows.length > 0;
   }
 
-  /** Returns the unsent rows that wait for no other row. No two of them share a channel. */
-  ready(): Entry[] {
-    const ready: Entry[] = [];
-    let hasFirstAttempts = false;
-    for (const entry of this.entries.values()) {
-      const { isBarrier } = entry.call;
-      // A barrier does not wait for retries, so a failing channel cannot postpone a revocation.
-      const mustWait = (isBarrier && hasFirstAttempts) || entry.blockedChannels > 0;
-      if (!entry.isSent && !mustWait) ready.push(entry);
-      if (isBarrier) break;
-      hasFirstAttempts ||= entry.failures === 0;
-    }
-    return ready;
-  }
-
-  /** Returns up to `limit` rows that may follow a ready row in an ordered batch, because they wait only for it and each other. */
-  successors({ call, barriers }: Entry, limit: number): Entry[] {
-    const channel = this.onlyChannel(call);
-    if (!channel?.allowsOrderedBatch) return [];
-    const next = channel.entries.slice(1, 1 + limit);
-    const end = next.findIndex(
-      (entry) =>
-        entry.barriers !== barriers || entry.failures > 0 || entry.call.isBarrier || entry.call.channels.length > 1,
-    );
-    return end < 0 ? next : next.slice(0, end);
+  nextBatches(): Entry[][] {
+    return nextBatches(this.entries.values());
   }
 
   /**
-   * Records an outcome, and returns true if later rows wait until it is saved. After a crash, all rows with unsaved outcomes are sent
-   * again, and one that the cluster does not deduplicate would then take effect after its successors. The rows of a batch must
-   * finish in order.
+   * Records the outcomes of one request, and returns true if later rows wait until they are saved. After a crash, all rows with
+   * unsaved outcomes are sent again, and one that the cluster does not deduplicate would then take effect after its successors.
    */
-  finish(entry: Entry, outcome: Outcome): boolean {
-    // An earlier row of its ordered batch has failed, so this does not count as an attempt.
-    if (entry.blockedChannels > 0) {
-      entry.isSent = false;
-      return false;
+  finish(batch: readonly Entry[], outcomes: readonly Outcome[]): boolean {
+    const stopped = new StoppedChannels();
+    let mustBeSaved = false;
+    for (const [i, entry] of batch.entries()) {
+      const { row, call, failures, channels } = entry;
+      const outcome = outcomes[i];
+      const isConfirmed = outcome.kind === 'confirmed';
+      if (!isConfirmed) {
+        // A row that follows a failed one has not had an attempt of its own.
+        entry.isSent = !stopped.affects(call);
+        stopped.stop(call);
+        if (!entry.isSent) continue;
+      }
+      for (const channel of channels) channel.allowsOrderedBatch = isConfirmed && outcome.allowsOrderedBatch === true;
+      this.unsaved.set(row.id, { row, call, failures, outcome });
+      if (isConfirmed && outcome.isDeduplicated) this.remove(row.id);
+      else mustBeSaved = true;
     }
-    const { row, call, failures } = entry;
-    const channel = this.onlyChannel(call);
-    if (channel) channel.allowsOrderedBatch = outcome.kind === 'confirmed' && outcome.allowsOrderedBatch === true;
-    this.unsaved.set(row.id, { row, call, failures, outcome });
-    if (outcome.kind !== 'confirmed' || !outcome.isDeduplicated) return true;
-    this.remove(row.id);
-    if (channel?.hasBacklog && channel.allowsOrderedBatch && channel.share <= REFILL_SHARE) {
-      channel.hasBacklog = false;
-      this.isRefillDue = true;
-    }
-    return false;
+    return mustBeSaved;
   }
 
   finished(): Finished[] {
@@ -196,8 +173,9 @@ export class RowQueue {
       this.unsaved.delete(row.id);
       if (outcome.kind === 'retry') {
         const { channels, isBarrier } = call;
-        const retry = { channels, isBarrier, failures: failures + 1, dueAt: now + backoffMs(failures + 1) };
-        this.retries.set(row.id, retry);
+        const failed = outcome.afterMs === undefined ? failures + 1 : failures;
+        const dueAt = now + (outcome.afterMs ?? backoffMs(failed));
+        this.retries.set(row.id, { channels, isBarrier, failures: failed, dueAt });
         retried.add(row.id);
       } else {
         this.remove(row.id);
@@ -218,50 +196,48 @@ export class RowQueue {
     this.unsaved.clear();
   }
 
-  private onlyChannel({ channels }: Call): Channel | undefined {
-    return channels.length === 1 ? this.channels.get(channels[0]) : undefined;
-  }
-
+  /** A successor stays if it has been sent, which happens to the barriers that do not wait for each other. */
   private removeWithSuccessors(ids: ReadonlySet<string>): void {
     const removed: Exclusions = { ids: [], channels: new Set(), barrier: null };
-    for (const [id, { call }] of this.entries) {
+    for (const [id, { call, isSent }] of this.entries) {
       const isSuccessor = removed.barrier !== null || call.channels.some((channel) => removed.channels.has(channel));
-      if (ids.has(id) || isSuccessor) exclude(removed, id, call);
+      if (ids.has(id) || (isSuccessor && !isSent)) exclude(removed, id, call);
     }
     for (const id of removed.ids) this.remove(id);
   }
 
   private append(row: Row, call: Call, failures: number): void {
-    const entry: Entry = { row, call, failures, barriers: this.barriers, isSent: false, blockedChannels: 0 };
+    const channels = call.channels.map((name) => this.channelNamed(name));
     this.added++;
-    if (call.isBarrier) this.barriers++;
-    this.entries.set(row.id, entry);
-    for (const name of call.channels) {
-      const channel = this.channels.get(name) ?? {
-        entries: [],
-        share: 0,
-        allowsOrderedBatch: false,
-        hasBacklog: false,
-      };
-      if (channel.entries.length === 0) this.channels.set(name, channel);
-      else entry.blockedChannels++;
-      channel.entries.push(entry);
+    this.entries.set(row.id, { row, call, failures, channels, isSent: false });
+    for (const channel of channels) {
+      channel.rows++;
       channel.share += shareOf(row);
       channel.hasBacklog ||= channel.share > CHANNEL_SHARE;
     }
+  }
+
+  private channelNamed(name: string): Channel {
+    let channel = this.channels.get(name);
+    if (channel === undefined) {
+      channel = { name, rows: 0, share: 0, allowsOrderedBatch: false, hasBacklog: false };
+      this.channels.set(name, channel);
+    }
+    return channel;
   }
 
   private remove(id: string): void {
     const entry = this.entries.get(id);
     if (entry === undefined) return;
     this.entries.delete(id);
-    for (const name of entry.call.channels) {
-      const channel = this.channels.get(name)!;
-      const index = channel.entries.indexOf(entry);
-      channel.entries.splice(index, 1);
+    for (const channel of entry.channels) {
+      channel.rows--;
       channel.share -= shareOf(entry.row);
-      if (channel.entries.length === 0) this.channels.delete(name);
-      else if (index === 0) channel.entries[0].blockedChannels--;
+      if (channel.rows === 0) this.channels.delete(channel.name);
+      if (channel.hasBacklog && channel.allowsOrderedBatch && channel.share <= REFILL_SHARE) {
+        channel.hasBacklog = false;
+        this.isRefillDue = true;
+      }
     }
   }
 }

@@ -168,7 +168,6 @@ export class Relay {
     const sender = new Sender({
       queue,
       nodes,
-      format: this.options.format,
       maySend: () => !this.isStopping && performance.now() < this.lockedUntil,
       onConfirmed: (row) => this.undeleted.add(row),
       onSaveDue: () => this.wakeUp.abort(),

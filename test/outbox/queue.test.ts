@@ -1,20 +1,30 @@
 import assert from 'node:assert/strict';
 import t from 'tap';
-import type { Outcome } from '../../src/outbox/format.js';
+import type { Call, Outcome } from '../../src/outbox/format.js';
 import { CENTRIFUGO_FORMAT } from '../../src/outbox/formats/centrifugo.js';
+import { LUMESH_FORMAT } from '../../src/outbox/formats/lumesh.js';
 import { type Entry, RowQueue } from '../../src/outbox/queue.js';
 import fc from '../support/property.js';
 
 const CONFIRMED: Outcome = { kind: 'confirmed', isDeduplicated: true, allowsOrderedBatch: true };
+const SAVED_FIRST: Outcome = { ...CONFIRMED, isDeduplicated: false };
 const RETRY: Outcome = { kind: 'retry', problem: 'timeout' };
 
-/** A queue with a table of rows. Each letter of a row's description is a channel, and `!` makes it a barrier. */
-function setUp(descriptions: string[], bytes = 10) {
+/** Each letter is a channel. `!` makes the row a barrier, and `-` makes it a barrier that only ends access. */
+function callOf(text: string) {
+  const isBarrier = /[!-]/.test(text);
+  const batching = isBarrier ? undefined : { list: 'publishes', isStored: true };
+  return { channels: [...text.replace(/[!-]/, '')], isBarrier, onlyEndsAccess: text === '-', batching };
+}
+
+/** A queue with a table of rows, each of which is a call or the argument of `callOf`. */
+function setUp(descriptions: (string | Call)[], bytes = 10) {
   const queue = new RowQueue();
-  const rows = descriptions.map((text, i) => {
-    const call = { channels: [...text.replace('!', '')], isBarrier: text.includes('!') };
-    return { id: String(i), bytes, call };
-  });
+  const rows = descriptions.map((one, i) => ({
+    id: String(i),
+    bytes,
+    call: typeof one === 'string' ? callOf(one) : one,
+  }));
   const table = new Set(rows);
   return {
     queue,
@@ -26,7 +36,12 @@ function setUp(descriptions: string[], bytes = 10) {
       const page = () => [...table].filter(({ id }) => !excluded.ids.includes(id)).slice(0, 3);
       while (queue.hasRoom && queue.add(page(), ({ call }) => call, excluded));
     },
-    send: () => queue.ready().map((entry) => Object.assign(entry, { isSent: true })),
+    send: () => queue.nextBatches().map((batch) => batch.map((entry) => Object.assign(entry, { isSent: true }))),
+    finish: (batch: Entry[], outcome: Outcome = CONFIRMED) =>
+      queue.finish(
+        batch,
+        batch.map(() => outcome),
+      ),
     save(now = 0) {
       for (const { row, outcome } of queue.finished()) if (outcome.kind !== 'retry') table.delete(row);
       queue.saved(queue.finished(), now);
@@ -34,11 +49,30 @@ function setUp(descriptions: string[], bytes = 10) {
   };
 }
 
-const idsOf = (entries: Entry[]) => entries.map(({ row }) => Number(row.id));
+const idsOf = (batches: Entry[][]) => batches.map((batch) => batch.map(({ row }) => Number(row.id)));
+
+/** Confirms every batch, and returns their IDs. */
+function batchesOf(descriptions: (string | Call)[], outcome = CONFIRMED): number[][] {
+  const { read, send, finish, save } = setUp(descriptions);
+  const all: Entry[][] = [];
+  read();
+  for (let batches = send(); batches.length > 0; batches = send()) {
+    for (const batch of batches) finish(batch, outcome);
+    save();
+    all.push(...batches);
+  }
+  return idsOf(all);
+}
+
+const mustWaitFor = (earlier: Call, later: Call): boolean =>
+  (earlier.isBarrier && !(earlier.onlyEndsAccess && later.onlyEndsAccess)) ||
+  earlier.channels.some((name) => later.channels.includes(name));
 
 t.test('RowQueue: sends every row, and only after the earlier barriers and rows of its channels', async (t) => {
-  const descriptions = fc.array(fc.constantFrom('a', 'a', 'b', 'c', 'ab', 'bc', '!', '!a'), { minLength: 10 });
-  const steps = fc.array(fc.constantFrom('read', 'confirm', 'retry', 'confirmFirst', 'save', 'pause'), {
+  const descriptions = fc.array(fc.constantFrom('a', 'a', 'b', 'c', 'ab', 'bc', '!', '!a', '-', '-'), {
+    minLength: 10,
+  });
+  const steps = fc.array(fc.constantFrom('read', 'confirm', 'retry', 'limit', 'failOnB', 'save', 'pause'), {
     minLength: 40,
   });
   const property = fc.property(descriptions, steps, fc.constantFrom(10, 1_500_000), (descriptions, steps, bytes) => {
@@ -46,39 +80,33 @@ t.test('RowQueue: sends every row, and only after the earlier barriers and rows 
     const confirmed = new Set();
     const inFlight: Entry[][] = [];
     let now = 0;
-    const respond = (batch: Entry[] | undefined, successes: number) => {
-      for (const [i, entry] of (batch ?? []).entries()) {
-        if (i < successes) confirmed.add(entry.row);
-        queue.finish(entry, i < successes ? CONFIRMED : RETRY);
-      }
+    const respond = (batch: Entry[] = [], outcomeOf: (call: Call) => Outcome) => {
+      const outcomes = batch.map(({ call }) => outcomeOf(call));
+      for (const [i, { row }] of batch.entries()) if (outcomes[i].kind === 'confirmed') confirmed.add(row);
+      queue.finish(batch, outcomes);
     };
     const actions = {
       read: () => read(now, actions.confirm),
-      confirm: () => respond(inFlight.pop(), rows.length),
-      confirmFirst: () => respond(inFlight.pop(), 1),
-      retry: () => respond(inFlight.shift(), 0),
+      confirm: () => respond(inFlight.pop(), ({ isBarrier }) => (isBarrier ? SAVED_FIRST : CONFIRMED)),
+      failOnB: () => respond(inFlight.pop(), ({ channels }) => (channels.includes('b') ? RETRY : CONFIRMED)),
+      retry: () => respond(inFlight.shift(), () => RETRY),
+      limit: () => respond(inFlight.shift(), () => ({ ...RETRY, afterMs: 50 })),
       save: () => save(now),
       pause: () => queue.removeUnsent(),
     };
     for (const [i, step] of [...steps, ...[0, ...rows].flatMap(() => ['save', 'read', 'confirm']), 'save'].entries()) {
       now += i < steps.length ? 30 : 5000;
       actions[step]();
-      for (const first of send()) {
-        const batch: Entry[] = [];
-        inFlight.push(batch);
-        for (const entry of [first, ...(first.call.isBarrier ? [] : queue.successors(first, 3))]) {
-          assert(
-            !confirmed.has(entry.row) && !inFlight.flat().some(({ row }) => row === entry.row),
-            'a row is sent twice',
-          );
-          for (const earlier of rows.slice(0, Number(entry.row.id)))
-            if (earlier.call.isBarrier || earlier.call.channels.some((name) => entry.call.channels.includes(name)))
-              assert(
-                confirmed.has(earlier) || batch.some(({ row }) => row === earlier),
-                `row ${entry.row.id} overtakes row ${earlier.id}`,
-              );
-          batch.push(Object.assign(entry, { isSent: true }));
+      for (const batch of send()) {
+        for (const { row, call } of batch) {
+          assert(!confirmed.has(row) && !inFlight.flat().some((sent) => sent.row === row), 'a row is sent twice');
+          for (const earlier of rows.slice(0, Number(row.id)).filter((one) => mustWaitFor(one.call, call)))
+            assert(
+              confirmed.has(earlier) || batch.some((sent) => sent.row === earlier),
+              `row ${row.id} overtakes row ${earlier.id}`,
+            );
         }
+        inFlight.push(batch);
       }
     }
     assert.equal(table.size, 0);
@@ -87,56 +115,125 @@ t.test('RowQueue: sends every row, and only after the earlier barriers and rows 
 });
 
 t.test('RowQueue: a barrier waits for a first attempt, but not for a failing channel', async (t) => {
-  const { queue, read, send, save } = setUp(['a', 'a', '!', 'b']);
+  const { read, send, finish, save } = setUp(['a', 'a', '!', 'b']);
   read();
   const first = send();
-  t.strictSame(idsOf(first), [0]);
-  queue.finish(first[0], RETRY);
+  t.strictSame(idsOf(first), [[0]]);
+  finish(first[0], RETRY);
   save();
-  t.strictSame(idsOf(send()), [2]);
+  t.strictSame(idsOf(send()), [[2]]);
 });
 
-t.test("RowQueue: of Centrifugo's barriers, only subscribe waits for its failing channel", async (t) => {
+t.test('RowQueue: consecutive barriers that end access are sent together, and later rows wait for all', async (t) => {
+  const { read, send, finish, save } = setUp(['-', '-', '-', 'a', '-']);
+  read();
+  const barriers = send();
+  t.strictSame(idsOf(barriers), [[0], [1], [2]]);
+  finish(barriers[0], RETRY);
+  finish(barriers[2], SAVED_FIRST);
+  save();
+  read(5000);
+  const retries = send();
+  t.strictSame(idsOf(retries), [[0]]);
+  finish(retries[0], SAVED_FIRST);
+  save();
+  read(5000);
+  t.strictSame(send(), []);
+  finish(barriers[1], SAVED_FIRST);
+  save();
+  t.strictSame(idsOf(send()), [[3]]);
+});
+
+t.test("RowQueue: of Centrifugo's barriers, subscribe waits for its channel, and two may overlap", async (t) => {
   for (const method of ['subscribe', 'unsubscribe', 'disconnect', 'refresh']) {
-    const { queue, rows, read, send, save } = setUp(['a', '!']);
-    rows[1].call = CENTRIFUGO_FORMAT.parse({ method, payload: '{"user":"ann","channel":"a"}' }, 'key');
+    const call = CENTRIFUGO_FORMAT.parse({ method, payload: '{"user":"ann","channel":"a"}' }, 'key');
+    const { read, send, finish, save } = setUp(['a', call, call]);
     read();
-    queue.finish(send()[0], RETRY);
+    finish(send()[0], RETRY);
     save();
-    t.strictSame(idsOf(send()), method === 'subscribe' ? [] : [1], method);
+    t.strictSame(idsOf(send()), { subscribe: [], refresh: [[1]] }[method] ?? [[1], [2]], method);
   }
 });
 
 t.test('RowQueue: a row that is not deduplicated holds its channel until its outcome is saved', async (t) => {
-  const { queue, read, send, save } = setUp(['a', 'a']);
+  const { read, send, finish, save } = setUp(['a', 'a']);
   read();
-  queue.finish(send()[0], { kind: 'confirmed', isDeduplicated: false });
+  t.ok(finish(send()[0], SAVED_FIRST));
   t.strictSame(send(), []);
   save();
-  t.strictSame(idsOf(send()), [1]);
+  t.strictSame(idsOf(send()), [[1]]);
 });
 
-t.test('RowQueue: an ordered batch ends before a barrier or a row of several channels', async (t) => {
-  for (const obstacle of ['!', '!a', 'ab']) {
-    const { queue, read, send } = setUp(['a', 'a', 'a', obstacle, 'a']);
-    read();
-    const [first] = send();
-    t.strictSame(queue.successors(first, 10), [], 'the first row is sent alone');
-    queue.finish(first, CONFIRMED);
-    t.strictSame(idsOf(queue.successors(send()[0], 10)), [2], obstacle);
+t.test('RowQueue: an ordered batch takes broadcasts, and ends before a barrier', async (t) => {
+  t.strictSame(batchesOf(['a', 'b', 'a', 'ab', 'b', '!', 'a']), [[0, 1], [2, 3, 4], [5], [6]]);
+  t.strictSame(batchesOf(['a', 'a', 'ab', 'b']), [[0], [1, 2], [3]], 'no result has shown that b has history');
+  t.strictSame(batchesOf(['a', 'a', 'a'], { ...CONFIRMED, allowsOrderedBatch: false }), [[0], [1], [2]]);
+  const [stored, unstored] = ['false', 'true'].map((skips) =>
+    CENTRIFUGO_FORMAT.parse({ method: 'publish', payload: `{"channel":"a","data":1,"skip_history":${skips}}` }, 'key'),
+  );
+  t.strictSame(batchesOf([stored, stored, stored, unstored, stored]), [[0], [1, 2], [3], [4]]);
+});
+
+t.test('RowQueue: the rows after a failed one have no attempt, but the other channels of a batch do', async (t) => {
+  const { queue, read, send, finish, save } = setUp(['abc', 'a', 'ab', 'b', 'c', 'c']);
+  read();
+  finish(send()[0]);
+  save();
+  queue.finish(send()[0], [RETRY, RETRY, RETRY, CONFIRMED, RETRY]);
+  t.strictSame(
+    queue.finished().map(({ row }) => row.id),
+    ['1', '4', '5'],
+  );
+});
+
+t.test('RowQueue: a batch of a map ends before a write that could change the result of a retry', async (t) => {
+  const write = (method: string, key: string, more = {}) =>
+    LUMESH_FORMAT.parse({ method, payload: JSON.stringify({ channel: 'm', key, ...more }) }, 'key');
+  const set = (key: string, more = {}) => write('map.set', key, { data: 1, ...more });
+  const sizesOf = (...calls: Call[]) =>
+    batchesOf([set('first'), ...calls], SAVED_FIRST)
+      .slice(1)
+      .map(({ length }) => length);
+  t.strictSame(sizesOf(set('a'), set('a'), write('map.remove', 'a'), set('b'), set('a')), [4, 1]);
+  t.strictSame(sizesOf(set('a', { only: 'exists' }), set('b'), set('a')), [2, 1]);
+  t.strictSame(sizesOf(set('a', { version: 1 }), set('a', { version: 2 }), write('map.remove', 'a')), [2, 1]);
+  t.strictSame(sizesOf(set('a', { version: 1 }), set('a', { version: 2, versionEpoch: 'new' })), [1, 1]);
+  t.strictSame(sizesOf(set('a', { version: 1, only: 'exists' }), set('a', { version: 2 })), [1, 1]);
+  t.strictSame(sizesOf(set('a'), write('publish', 'a', { data: 1 }), set('b')), [1, 1, 1]);
+  const keys = Array.from({ length: 150 }, (_, i) => set(`k${i}`));
+  t.strictSame(sizesOf(...keys, set('k0')), [150, 1]);
+  t.strictSame(sizesOf(set('k0'), ...keys), [100, 51]);
+});
+
+t.test('RowQueue: a rate limit delays only its channel, for the time that it names', async (t) => {
+  const { queue, read, send, finish, save } = setUp(['a', 'a', 'b', 'b']);
+  const limited = LUMESH_FORMAT.refusal(429, { error: { code: 'group_limited', retry: true, retryAfterSeconds: 0.7 } });
+  read();
+  queue.finish(send()[0], [limited, CONFIRMED]);
+  save();
+  read(699);
+  t.strictSame(idsOf(send()), [[3]]);
+  for (const now of [700, 1400, 2100]) {
+    read(now - 1);
+    t.strictSame(send(), []);
+    read(now);
+    const [batch] = send();
+    t.match(batch, [{ row: { id: '0' }, failures: 0 }]);
+    finish(batch, limited);
+    save(now);
   }
 });
 
 t.test('RowQueue: asks for more rows of a backlog before the channel is empty', async (t) => {
-  const { queue, read, send } = setUp(Array(10).fill('a'), 1 << 19);
+  const { queue, read, send, finish } = setUp(Array(10).fill('a'), 1 << 19);
   read();
   for (const expected of [false, false, true]) {
-    queue.finish(send()[0], CONFIRMED);
+    finish(send()[0]);
     t.equal(queue.isRefillDue, expected);
   }
   read();
-  t.strictSame(idsOf(queue.successors(send()[0], 10)), [4, 5, 6, 7]);
   t.equal(queue.isRefillDue, false);
+  t.equal(queue.added, 8);
 });
 
 t.test('RowQueue: limits the channels that it takes from one read', async (t) => {

@@ -26,22 +26,37 @@ export function publishInOrder(
   messages: readonly OrderedMessage[],
   done: (results: PublishResult[]) => void,
 ): void {
-  const rule = target.rules.historyRule(messages[0].message.channel);
-  const halts = rule?.whenFull === 'refuse' && target.rules.canHaltPublishes();
+  const { maxInFlight, halts } = pipelineOf(target.rules, messages[0].message.channel);
   const ordered: OrderedWrites<PublishResult> = {
     count: messages.length,
-    maxInFlight: maxInFlightOf(rule, halts),
+    maxInFlight,
     awaited: (index) => (index > 0 && isConditional(messages[index - 1]) ? index : 0),
     start(index, cancellation, finish) {
       const { message, options } = messages[index];
       const haltsIfFull = halts && index < messages.length - 1 && !isConditional(messages[index]);
-      const refusal = target.publish(message, { ...options, cancellation, isOrdered: true, haltsIfFull }, finish);
+      const refusal = target.publish(message, inOrder(options, cancellation, haltsIfFull), finish);
       if (refusal !== null) finish(refusedResult(refusal));
     },
     failureKind: (result) => (isSuccess(result) ? null : result.kind),
     failure: (refusal, kind) => ({ ...refusedResult(refusal), kind }),
   };
   runInOrder(ordered, clock, done);
+}
+
+/** Returns the options of a message in an ordered batch. An object spread with added fields would be slow. */
+export function inOrder(
+  options: PublishOptions | undefined,
+  cancellation: PublishOptions['cancellation'],
+  haltsIfFull: boolean,
+): PublishOptions {
+  return Object.assign({ cancellation, isOrdered: true, haltsIfFull }, options);
+}
+
+/** Returns how many messages of the channel may be in flight, and whether they need `haltsIfFull`. */
+export function pipelineOf(rules: OrderedTarget['rules'], channel: string): { maxInFlight: number; halts: boolean } {
+  const rule = rules.historyRule(channel);
+  const halts = rule?.whenFull === 'refuse' && rules.canHaltPublishes();
+  return { maxInFlight: maxInFlightOf(rule, halts), halts };
 }
 
 function maxInFlightOf(rule: HistoryRule | null, canHalt: boolean): number {

@@ -45,6 +45,30 @@ export function runInOrder<Result>(
   new OrderedRun(writes, clock, done).advance();
 }
 
+/** Runs the items of each channel together, and passes all results to `done` in the order of the items. */
+export function forEachChannel<Item extends { readonly channel: string }, Result>(
+  items: readonly Item[],
+  done: (results: readonly Result[]) => void,
+  run: (channel: string, items: Item[], finish: (results: readonly Result[]) => void) => void,
+): void {
+  const channels = new Map<string, number[]>();
+  for (const [index, { channel }] of items.entries()) {
+    const indexes = channels.get(channel);
+    if (indexes === undefined) channels.set(channel, [index]);
+    else indexes.push(index);
+  }
+  const results: Result[] = new Array(items.length);
+  let pending = channels.size;
+  for (const [channel, indexes] of channels) {
+    const ofChannel = indexes.map((index) => items[index]);
+    run(channel, ofChannel, (finished) => {
+      for (const [i, index] of indexes.entries()) results[index] = finished[i];
+      pending--;
+      if (pending === 0) done(results);
+    });
+  }
+}
+
 class OrderedRun<Result> {
   private readonly results: Result[] = [];
   private readonly deadline: number;

@@ -8,11 +8,22 @@ import { excerpt, isObject } from '../../api/json.js';
 import { memberText, memberTexts } from '../../core/util/raw-json.js';
 import { isBase64 } from '../../wire/text-encoding.js';
 import type { Call, Format, JsonObject, Outcome } from '../format.js';
-import { broadcastOutcome, channelsOf, listOf, parsePayload, payloadProblem, withMember } from './common.js';
+import {
+  batchOutcomes,
+  broadcastOutcome,
+  channelsOf,
+  listOf,
+  MAX_BATCHED_CHANNELS,
+  parsePayload,
+  payloadProblem,
+  publishesOf,
+  withMember,
+} from './common.js';
 import { withoutLineBreaks } from './sql-values.js';
 
 const PUBLISHES = ['publish', 'broadcast'];
-const BARRIERS = ['subscribe', 'unsubscribe', 'disconnect', 'refresh'];
+const ENDING_ACCESS = ['unsubscribe', 'disconnect'];
+const BARRIERS = ['subscribe', 'refresh', ...ENDING_ACCESS];
 
 const TARGET = { user: 'string', client: 'string', session: 'string' };
 const PUBLICATION = {
@@ -53,12 +64,20 @@ export const CENTRIFUGO_FORMAT: Format = {
   partition integer NOT NULL DEFAULT 0,
   created_at timestamptz NOT NULL DEFAULT now());`,
   parse: ({ method, payload }, key) => (method === '' ? parseEnvelope(payload, key) : parse(method, payload, key)),
-  canBatch: ({ method }) => method === 'publish',
-  request(calls) {
-    const commands = calls.map(({ method, params }) => `{"${method}":${params}}`);
-    return { path: '/api/batch', body: `{"parallel":true,"commands":[${commands.join(',')}]}` };
+  request(calls, isOrdered) {
+    const commands =
+      calls.length === 1
+        ? [`{"${calls[0].method}":${calls[0].params}}`]
+        : calls.flatMap(publishesOf).map((params) => `{"publish":${params}}`);
+    return {
+      path: '/api/batch',
+      body: `{"${isOrdered ? 'ordered' : 'parallel'}":true,"commands":[${commands.join(',')}]}`,
+    };
   },
-  outcomes: (calls, { replies }) => calls.map(({ method }, i) => replyOutcome(method, listOf(replies)[i])),
+  outcomes: (calls, { replies }) =>
+    calls.length === 1
+      ? [replyOutcome(calls[0].method, listOf(replies)[0])]
+      : batchOutcomes(calls, listOf(replies), (reply, { method }) => replyOutcome(method, reply, 'publish')),
   refusal(status, { error, E }) {
     if (status === 413 && isObject(E)) return { kind: 'failed', problem: `too_large: ${E.m}` };
     return status === 400 ? errorOutcome(error) : null;
@@ -88,7 +107,7 @@ function parse(method: string, payload: string, key: string): Call {
   // A failing channel must not postpone an unsubscribe. A subscribe does wait, or its user would receive the earlier rows.
   const waitsForChannels = !isBarrier || method === 'subscribe';
   const channels = waitsForChannels ? channelsOf(method, fields ?? {}) : [];
-  const call = { method, params: text, channels, isBarrier };
+  const call = { method, params: text, channels, isBarrier, onlyEndsAccess: ENDING_ACCESS.includes(method) };
   const dropped = (problem: string): Call => ({ ...call, outcome: { kind: 'failed', problem, isDiscardable: true } });
   if (!Object.hasOwn(FIELD_TYPES, method))
     return dropped(`unknown method ${excerpt(method)}; expected one of ${Object.keys(FIELD_TYPES).join(', ')}`);
@@ -108,7 +127,8 @@ function parse(method: string, payload: string, key: string): Call {
   if (method === 'broadcast' && channels.length < listOf(fields.channels).length)
     call.params = withMember(call.params, 'channels', channels);
   if (!fields.idempotency_key) call.params = withMember(call.params, 'idempotency_key', key);
-  return call;
+  const batching = { list: 'commands', isStored: !fields.skip_history };
+  return channels.length > MAX_BATCHED_CHANNELS ? call : Object.assign(call, { batching });
 }
 
 function typeProblem(method: string, fields: JsonObject): string | null {
@@ -123,13 +143,16 @@ function typeProblem(method: string, fields: JsonObject): string | null {
   return null;
 }
 
+/** Reads the reply to a row of `method`, or to one channel of a broadcast. */
 function replyOutcome(method: string, reply: unknown, resultField = method): Outcome | null {
   if (!isObject(reply)) return null;
-  if (reply.error !== undefined) return errorOutcome(reply.error, DROPPED_ERRORS[resultField]);
+  if (reply.error !== undefined) return errorOutcome(reply.error, DROPPED_ERRORS[method]);
   const result = reply[resultField];
   if (!isObject(result)) return null;
-  if (method !== 'broadcast') return { kind: 'confirmed', isDeduplicated: method === 'publish' };
-  return broadcastOutcome(listOf(result.responses).map((response) => replyOutcome('publish', response, 'result')));
+  if (resultField === 'broadcast')
+    return broadcastOutcome(listOf(result.responses).map((response) => replyOutcome(method, response, 'result')));
+  const isDeduplicated = PUBLISHES.includes(method);
+  return { kind: 'confirmed', isDeduplicated, allowsOrderedBatch: isDeduplicated && result.offset !== undefined };
 }
 
 function errorOutcome(error: unknown, dropped?: RegExp): Outcome | null {

@@ -1,6 +1,7 @@
 /** The parts that both table formats share. */
 import { isObject } from '../../api/json.js';
-import type { JsonObject, Outcome } from '../format.js';
+import { memberTexts } from '../../core/util/raw-json.js';
+import type { Call, JsonObject, Outcome } from '../format.js';
 
 /** Returns null unless the text is a JSON object. The depth is not limited, because the node decides which depth it accepts. */
 export function parsePayload(text: string): JsonObject | null {
@@ -31,12 +32,42 @@ export function withMember(json: string, name: string, value: unknown): string {
   return `${start}${start.endsWith('{') ? '' : ','}"${name}":${JSON.stringify(value)}}`;
 }
 
+/** A batch repeats the payload for each channel, so larger broadcasts get their own request. */
+export const MAX_BATCHED_CHANNELS = 16;
+
+/** Returns the parameters of a publish for each channel of a publish or broadcast. */
+export function publishesOf({ method, params, channels }: Call): string[] {
+  if (method !== 'broadcast') return [params];
+  let members = '';
+  for (const [name, json] of memberTexts(params))
+    if (name !== 'channels' && name !== 'channel') members += `,${JSON.stringify(name)}:${json}`;
+  return channels.map((channel) => `{"channel":${JSON.stringify(channel)}${members}}`);
+}
+
+/** Reads the results of a batch, which has one for each channel of each call. */
+export function batchOutcomes(
+  calls: readonly Call[],
+  results: readonly unknown[],
+  outcomeOf: (result: unknown, call: Call) => Outcome | null,
+): (Outcome | null)[] {
+  const outcomes: (Outcome | null)[] = [];
+  let next = 0;
+  for (const call of calls) {
+    const end = next + call.channels.length;
+    if (end === next + 1) outcomes.push(outcomeOf(results[next], call));
+    else outcomes.push(broadcastOutcome(results.slice(next, end).map((result) => outcomeOf(result, call))));
+    next = end;
+  }
+  return next === results.length ? outcomes : [];
+}
+
 /** Combines the outcomes of a broadcast's channels. The row is retried as long as a retry can help any of them. */
 export function broadcastOutcome(outcomes: readonly (Outcome | null)[]): Outcome | null {
   if (outcomes.length === 0 || outcomes.includes(null)) return null;
   return (
     outcomes.find((outcome) => outcome?.kind === 'retry') ??
     outcomes.find((outcome) => outcome?.kind === 'failed') ??
+    outcomes.find((outcome) => outcome?.kind === 'confirmed' && !outcome.allowsOrderedBatch) ??
     outcomes[0]
   );
 }

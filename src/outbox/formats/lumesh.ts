@@ -1,7 +1,19 @@
 /** The default table format, whose rows are calls of version 2 of the API. */
 import { excerpt, isObject } from '../../api/json.js';
-import type { Call, Format, JsonObject, Outcome, Row } from '../format.js';
-import { broadcastOutcome, channelsOf, listOf, parsePayload, payloadProblem, withMember } from './common.js';
+import { mayBeSuppressed } from '../../core/message/map.js';
+import { MAX_BACKOFF_MS } from '../backoff.js';
+import type { Batching, Call, Format, JsonObject, Outcome, Row } from '../format.js';
+import {
+  batchOutcomes,
+  broadcastOutcome,
+  channelsOf,
+  listOf,
+  MAX_BATCHED_CHANNELS,
+  parsePayload,
+  payloadProblem,
+  publishesOf,
+  withMember,
+} from './common.js';
 import { convertSqlValues } from './sql-values.js';
 
 const CHANNEL_METHODS = ['publish', 'map.set', 'map.remove'];
@@ -9,6 +21,8 @@ const BARRIERS = ['tokens.revoke', 'connections.close'];
 const METHODS = ['broadcast', ...CHANNEL_METHODS, ...BARRIERS];
 /** The API's limit. The relay checks it too, because a row with a million channels would exhaust its memory in the queue. */
 const MAX_BROADCAST_CHANNELS = 1000;
+const BROADCAST_FIELDS = ['channels', 'data', 'base64', 'asString', 'idempotencyKey', 'exclude', 'wait'];
+const PUBLISHES: Batching = { list: 'publishes', isStored: true };
 
 /** `map_full` is permanent because a retry would block the later rows that remove keys from the map. */
 const PERMANENT_ERRORS = ['invalid_argument', 'too_large', 'conflict', 'map_full'];
@@ -25,14 +39,18 @@ export const LUMESH_FORMAT: Format = {
   created_at timestamptz NOT NULL DEFAULT now(),
   error text);`,
   parse,
-  canBatch: ({ method }) => method === 'publish',
   request(calls, isOrdered) {
     if (calls.length === 1) return { path: `/v2/${calls[0].method}`, body: calls[0].params };
-    const publishes = calls.map(({ params }) => params).join(',');
-    return { path: '/v2/batch', body: `{${isOrdered ? '"ordered":true,' : ''}"publishes":[${publishes}]}` };
+    const { list } = calls[0].batching!;
+    const items = list === 'publishes' ? calls.flatMap(publishesOf) : calls.map(mapWriteOf);
+    return { path: '/v2/batch', body: `{${isOrdered ? '"ordered":true,' : ''}"${list}":[${items.join(',')}]}` };
   },
-  outcomes: (calls, body) =>
-    calls.length === 1 ? [callOutcome(calls[0], body)] : listOf(body.results).map(publishOutcome),
+  outcomes(calls, body) {
+    if (calls.length === 1) return [callOutcome(calls[0], body)];
+    return calls[0].batching!.list === 'publishes'
+      ? batchOutcomes(calls, listOf(body.results), publishOutcome)
+      : batchOutcomes(calls, listOf(body.mapResults), mapOutcome);
+  },
   refusal: (status, { error }) => (CALL_STATUSES.includes(status) ? errorOutcome(error) : null),
 };
 
@@ -58,18 +76,47 @@ function parse({ method, payload }: Row, key: string): Call {
       );
   }
   const text = convertSqlValues(payload, original) ?? payload;
-  if (isBarrier) return { method, params: text, channels: [], isBarrier };
+  if (isBarrier) return { method, params: text, channels: [], isBarrier, onlyEndsAccess: true };
   const fields: JsonObject = text === payload ? original : JSON.parse(text);
   const params = fields.idempotencyKey == null ? withMember(text, 'idempotencyKey', key) : text;
-  return { method, params, channels: channelsOf(method, fields), isBarrier };
+  const channels = channelsOf(method, fields);
+  return { method, params, channels, isBarrier, batching: batchingOf(method, fields, channels) };
 }
+
+function batchingOf(method: string, fields: JsonObject, channels: readonly string[]): Batching | undefined {
+  if (channels.length === 0 || channels.length > MAX_BATCHED_CHANNELS) return undefined;
+  if (method === 'publish') return PUBLISHES;
+  // The node must refuse an invalid broadcast, even if it would accept its publishes.
+  if (method === 'broadcast')
+    return listOf(fields.channels).every((name) => channels.includes(name as string)) &&
+      Object.keys(fields).every((name) => BROADCAST_FIELDS.includes(name))
+      ? PUBLISHES
+      : undefined;
+  const op = method === 'map.set' ? 'set' : 'remove';
+  const hasOnlyVersion = fields.version != null && !mayBeSuppressed(op, { ...fields, version: null });
+  const versionEpoch = hasOnlyVersion ? String(fields.versionEpoch ?? '') : undefined;
+  const mapWrite = { key: String(fields.key), mayBeSuppressed: mayBeSuppressed(op, fields), versionEpoch };
+  return { list: 'mapWrites', isStored: true, mapWrite };
+}
+
+const mapWriteOf = ({ method, params }: Call): string => `{"${method === 'map.set' ? 'set' : 'remove'}":${params}}`;
 
 function callOutcome({ method, isBarrier }: Call, result: JsonObject): Outcome | null {
   if (isBarrier) return barrierOutcome(result);
   if (method === 'publish') return publishOutcome(result);
   if (method === 'broadcast') return broadcastOutcome(listOf(result.results).map(publishOutcome));
+  return mapOutcome(result);
+}
+
+/**
+ * The next batch of a map waits until this one is deleted. A retry could otherwise undo later rows, because a suppressed write
+ * leaves no entry in the map's log, and an applied one soon loses it.
+ */
+function mapOutcome(result: unknown): Outcome | null {
+  if (!isObject(result)) return null;
+  if (result.error !== undefined) return errorOutcome(result.error);
   if (typeof result.applied !== 'boolean' || typeof result.position !== 'string') return null;
-  return { kind: 'confirmed', isDeduplicated: result.applied };
+  return { kind: 'confirmed', isDeduplicated: false, allowsOrderedBatch: true };
 }
 
 function publishOutcome(result: unknown): Outcome | null {
@@ -88,6 +135,9 @@ function barrierOutcome({ closed, unconfirmed }: JsonObject): Outcome | null {
 
 function errorOutcome(error: unknown): Outcome | null {
   if (!isObject(error) || typeof error.code !== 'string' || typeof error.retry !== 'boolean') return null;
+  const problem = `${error.code}: ${error.message}`;
+  if (error.code === 'group_limited' && typeof error.retryAfterSeconds === 'number')
+    return { kind: 'retry', problem, afterMs: Math.min(MAX_BACKOFF_MS, 1000 * error.retryAfterSeconds) };
   const isPermanent = !error.retry && PERMANENT_ERRORS.includes(error.code);
-  return { kind: isPermanent ? 'failed' : 'retry', problem: `${error.code}: ${error.message}` };
+  return { kind: isPermanent ? 'failed' : 'retry', problem };
 }

@@ -192,18 +192,42 @@ t.test('Server API: accepts batches and the legacy line format', async (t) => {
   t.strictSame(await call('rpc', { method: 'a' }), { error: { code: 104, message: 'method not found' } });
 });
 
+t.test('Server API: in an ordered batch, a failed publish stops the later ones of its channel', async (t) => {
+  const [, got] = await subscribe(connect(t, urlOf(two), { data: 'ann' }), 'stored.ordered');
+  const publish = (data: unknown, more = {}) => ({ publish: { channel: 'stored.ordered', data, ...more } });
+  const numbers = Array.from({ length: 30 }, (_, i) => i + 1);
+  const commands = [
+    ...numbers.map((n) => publish(n, { skip_history: n % 7 === 0 })),
+    publish('unsupported', { version: 1 }),
+    publish('stopped'),
+    publish('independent', { channel: 'stored.other' }),
+  ];
+  const { replies } = await call('batch', { commands, ordered: true });
+  t.match(replies.slice(29), [
+    { publish: { offset: 26 } },
+    { error: { code: 108 } },
+    { error: { code: 100, message: /an earlier message to this channel/ } },
+    { publish: { offset: 1 } },
+  ]);
+  await call('publish', publish('last').publish);
+  await until(() => got.length > 30);
+  t.strictSame(got, [...numbers, 'last']);
+  const refused = await callHttp('/batch', { commands: [publish(1)], ordered: true }, { 'x-api-key': 'read-only key' });
+  t.match(refused.text, /"code":103/);
+});
+
 t.test('MethodDispatcher: yields to the event loop during a large batch', async (t) => {
   const mesh = { requestBudget: createHeapBudgets().requests, nodes: (done) => done([]) } as Pick<
     ServerDeps,
     'nodes' | 'requestBudget'
   > as ServerDeps;
   const calls = Array.from({ length: 5000 }, () => ({ method: 'info', read: () => ({}) }));
-  for (const parallel of [false, true]) {
+  for (const mode of ['sequential', 'parallel'] as const) {
     let turns = 0;
     let outcomes = 0;
     new MethodDispatcher(mesh).runAll(
       calls,
-      parallel,
+      mode,
       () => null,
       ({ length }) => {
         outcomes = length;
@@ -236,7 +260,9 @@ t.test('Server API: checks credentials and roles, and explains invalid requests'
     ['presence', { channel: 'x'.repeat(1025) }, /at most 1024 bytes/],
     ['channels', { pattern: 'a?' }, /the only supported wildcard is \*/],
     ['batch', { commands: 1 }, /commands must be a list/],
-    ['batch', { commands: [], ordered: true }, /ordered is supported only/],
+    ['batch', { commands: [{ info: {} }], ordered: true }, /only publish commands/],
+    ['batch', { commands: [], ordered: 1 }, /ordered must be true or false/],
+    ['batch', { commands: [{ publish: 1 }] }, /not a JSON object/],
     ['batch', { commands: [{}] }, /method not found/],
   ] as const) {
     t.match((await callHttp(`/${method}`, request)).text, why, `${method} ${JSON.stringify(request)}`);

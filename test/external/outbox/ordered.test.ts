@@ -1,5 +1,6 @@
 /** Checks that the relay keeps the order of a channel when it sends several of its rows in one batch. */
 import t, { type Test } from 'tap';
+import { CENTRIFUGO_FORMAT } from '../../../src/outbox/formats/centrifugo.js';
 import { startProxy } from '../../clients/http-proxy.js';
 import { startNode } from '../../node/cluster.js';
 import { createOutbox, historyOf, numbers, runCommand } from './fixture.js';
@@ -43,6 +44,40 @@ test('a failed row of an ordered batch gets an error, and the later rows follow 
   t.strictSame(await outbox.ids(), [10, 20]);
   t.strictSame(await historyOf(api, 'stored:failing'), [...numbers(9), ...numbers(9, 11), ...numbers(10, 21)]);
   t.strictSame(relay.attempts, { confirmed: 28, retry: 0, failed: 2, dropped: 0 });
+});
+
+test("Centrifugo's format sends publishes and small broadcasts in ordered batches", async (t) => {
+  const outbox = await createOutbox(t, postgres.url, CENTRIFUGO_FORMAT);
+  await outbox.fill(20, "'stored:centrifugo'");
+  await outbox.sql(`UPDATE $table SET method = 'broadcast',
+    payload = '{"channels": ["stored:centrifugo", "stored:copy"], "channel": "ignored", "data": 20}' WHERE id = 20`);
+  const proxy = await startProxy(t, api);
+  proxy.faults.push(undefined, 'reset');
+  outbox.relay([proxy.url, api]);
+  await outbox.drained();
+  t.match(proxy.calls, [
+    { params: { commands: { length: 1 } } },
+    { params: { ordered: true, commands: { length: 20 } } },
+  ]);
+  t.strictSame(await historyOf(api, 'stored:centrifugo'), numbers(20));
+  t.strictSame(await historyOf(api, 'stored:copy'), ['20']);
+});
+
+test('a batch of broadcasts keeps the digits of numbers, and accepts no row that fails alone', async (t) => {
+  const outbox = await createOutbox(t, postgres.url);
+  const broadcast = (more: string) => outbox.insert(`{"channels": ["stored:x", "stored:y"], ${more}}`, 'broadcast');
+  for (const data of ['1', '12345678901234567890', '"[3]"']) await broadcast(`"data": ${data}`);
+  for (const field of ['"channel": "stored:z"', '"ifPosition": "0"', '"channels": ["stored:x", null]']) {
+    await broadcast(`"data": 0, ${field}`);
+    await broadcast('"data": 4, "idempotencyKey": "once"');
+    await broadcast('"data": 5, "idempotencyKey": "once"');
+  }
+  const proxy = await startProxy(t, api);
+  outbox.relay([proxy.url]);
+  await outbox.drained('error IS NULL');
+  t.strictSame(sizesOf(proxy).slice(0, 2), [1, 4]);
+  t.strictSame(await outbox.ids(), [4, 7, 10]);
+  t.strictSame(await historyOf(api, 'stored:y'), ['1', '12345678901234567890', '[3]', '4']);
 });
 
 test('the second half of a split batch does not overtake a first half that has failed', async (t) => {

@@ -10,6 +10,7 @@ import { type Fields, Malformed, type Shape } from '../wire/frames.js';
 import type { ServerDeps } from './deps.js';
 import type { Failure } from './failure-reporter.js';
 import { BATCH_SIZE, SERVER_METHODS } from './methods.js';
+import { type OrderedPublish, publishOrdered } from './ordered-publishes.js';
 import { type Done, type Request, type ServerMethod, unsupportedField } from './request.js';
 
 export interface Call {
@@ -19,6 +20,13 @@ export interface Call {
 }
 
 export type CallResult = readonly [error: ErrorCode | null, result: Fields];
+
+/**
+ * - `sequential`: each call waits for the previous one, so it can rely on an earlier subscribe.
+ * - `parallel`: all calls start at once.
+ * - `ordered`: the calls are valid publishes, and a failed one stops the later ones of its channel.
+ */
+type BatchMode = 'sequential' | 'parallel' | 'ordered';
 
 /** Maximum number of calls in one batch. */
 export const MAX_BATCH = 10_000;
@@ -30,7 +38,12 @@ const CALL_BYTES = 1024;
 export class MethodDispatcher {
   constructor(private readonly mesh: ServerDeps) {}
 
-  run({ method, read }: Call, authorize: Authorize, respond: Done, { isAdmitted = false } = {}): void {
+  run(
+    { method, read }: Call,
+    authorize: Authorize,
+    respond: Done,
+    { isAdmitted = false, mesh = this.mesh } = {},
+  ): void {
     const definition = Object.hasOwn(SERVER_METHODS, method) ? SERVER_METHODS[method] : undefined;
     if (definition === undefined) {
       this.mesh.failures.report(authorize, { method: 'unknown', error: ERRORS.methodNotFound });
@@ -62,7 +75,7 @@ export class MethodDispatcher {
       isExpired: authorize.isExpired,
       start: () => {
         hasStarted = true;
-        definition.run(this.mesh, request, done, authorize.clientScope);
+        definition.run(mesh, request, done, authorize.clientScope);
       },
       refuse: (error) => done(refusalOf(error), {}),
     });
@@ -84,10 +97,9 @@ export class MethodDispatcher {
     );
   }
 
-  /** Runs the calls in order unless `parallel` is set, so that a call can rely on an earlier subscribe. */
   runAll(
     calls: readonly Call[],
-    parallel: boolean,
+    mode: BatchMode,
     authorize: Authorize,
     done: (outcomes: readonly CallResult[]) => void,
   ): void {
@@ -103,6 +115,12 @@ export class MethodDispatcher {
     const callBytes = calls.length * CALL_BYTES;
     const reservation = this.mesh.requestBudget.reserve(callBytes < SMALL_REQUEST_BYTES ? 0 : callBytes);
     if (reservation === null) return refuseAll(REQUESTS_FULL);
+    if (mode === 'ordered')
+      return this.runOrdered(calls, authorize, (outcomes) => {
+        reservation.release();
+        done(outcomes);
+      });
+    const parallel = mode === 'parallel';
     const outcomes: CallResult[] = [];
     let remaining = calls.length;
     let resultBytes = 0;
@@ -138,6 +156,34 @@ export class MethodDispatcher {
     };
     if (parallel) forEachBatched(calls.keys(), run, undefined, BATCH_SIZE);
     else run(0);
+  }
+
+  /** The batch passes admission control as a whole, because a call that waited there could be overtaken. */
+  private runOrdered(
+    calls: readonly Call[],
+    authorize: Authorize,
+    done: (outcomes: readonly CallResult[]) => void,
+  ): void {
+    const requests = calls.map(({ read }) => read(SERVER_METHODS.publish.shape) as Request);
+    const publishes = requests.map(
+      ({ channel, skip_history }, i): OrderedPublish => ({
+        channel,
+        skipsHistory: skip_history,
+        run: (mesh, finish) => this.run(calls[i], authorize, finish, { isAdmitted: true, mesh }),
+      }),
+    );
+    admitRequest(this.mesh.admission, {
+      params: requests,
+      user: authorize.user,
+      channels: () => requests.map(({ channel }) => channel),
+      isExpired: authorize.isExpired,
+      start: () => publishOrdered(this.mesh, publishes, done),
+      refuse: (cause) => {
+        const error = refusalOf(cause);
+        this.mesh.failures.report(authorize, { method: 'batch', error });
+        done(Array<CallResult>(calls.length).fill([error, {}]));
+      },
+    });
   }
 }
 

@@ -48,7 +48,9 @@ export class ServerGrpc {
     });
     const replyOf = ([error, result]: CallResult, i: number): object =>
       error === null ? { [calls[i].method]: convertOnce(result, plain) } : { error: errorFields(error) };
-    this.calls.runAll(calls, parallel, authorize, (outcomes) => respond({ replies: outcomes.map(replyOf) }));
+    this.calls.runAll(calls, parallel ? 'parallel' : 'sequential', authorize, (outcomes) =>
+      respond({ replies: outcomes.map(replyOf) }),
+    );
   }
 }
 

@@ -17,13 +17,12 @@ import { errorFields, SERVER_METHODS } from './methods.js';
 
 /** Centrifugo methods that are not implemented. They get error 104 instead of HTTP status 404. */
 const UNSUPPORTED_METHODS = ['rpc'];
+const METHOD_NAMES = Object.keys(SERVER_METHODS);
+/** The node starts all commands of an ordered batch in one iteration of the event loop. */
+const MAX_ORDERED_BATCH = 1000;
 
 export class ServerApi {
-  readonly paths: readonly string[] = [
-    '/api',
-    '/api/batch',
-    ...[...Object.keys(SERVER_METHODS), ...UNSUPPORTED_METHODS].map(pathOf),
-  ];
+  readonly paths: readonly string[] = ['/api', '/api/batch', ...[...METHOD_NAMES, ...UNSUPPORTED_METHODS].map(pathOf)];
 
   constructor(
     private readonly calls: MethodDispatcher,
@@ -57,25 +56,31 @@ export class ServerApi {
       return [callOf(method, params === undefined ? '{}' : memberText(line, ['params']))];
     });
     if (calls.length === 0) throw new Malformed('no command');
-    this.calls.runAll(calls, false, authorize, (outcomes) =>
+    this.calls.runAll(calls, 'sequential', authorize, (outcomes) =>
       respond(outcomes.map(([error, result]) => envelope(error, result)).join('\n')),
     );
   }
 
   private batch(body: string, authorize: Authorize, respond: (json: string) => void): void {
-    const { commands = null, parallel = null, ordered } = parseObject(body);
-    if (ordered === true) throw new Malformed('ordered is supported only by /v2/batch');
+    const { commands = null, parallel = null, ordered = null } = parseObject(body);
+    if (ordered !== null && typeof ordered !== 'boolean') throw new Malformed('ordered must be true or false');
     if (parallel !== null && typeof parallel !== 'boolean') throw new Malformed('parallel must be true or false');
     if (commands === null) return respond('{}');
     if (!Array.isArray(commands) || commands.length > MAX_BATCH)
       throw new Malformed(`commands must be a list of at most ${MAX_BATCH} items`);
-    const calls = itemTexts(memberText(body, ['commands'])).map((text): Call => {
-      const command = parseObject(text);
+    const calls = itemTexts(memberText(body, ['commands'])).map((text, i): Call => {
+      const command = asObject(commands[i]);
       // Other fields are skipped, as in Centrifugo. A command without a known method gets error 104.
-      const method = Object.keys(SERVER_METHODS).find((name) => (command[name] ?? null) !== null);
-      return method === undefined ? callOf('', '{}') : callOf(method, memberText(text, [method]));
+      const method = METHOD_NAMES.find((name) => (command[name] ?? null) !== null);
+      return method === undefined
+        ? callOf('', '{}')
+        : callOf(method, memberText(text, [method]), asObject(command[method]));
     });
-    this.calls.runAll(calls, parallel === true, authorize, (outcomes) => {
+    if (ordered && (calls.length > MAX_ORDERED_BATCH || calls.some(({ method }) => method !== 'publish')))
+      throw new Malformed(
+        `an ordered batch must have at most ${MAX_ORDERED_BATCH} commands, and only publish commands`,
+      );
+    this.calls.runAll(calls, ordered ? 'ordered' : parallel ? 'parallel' : 'sequential', authorize, (outcomes) => {
       const replies = outcomes.map(
         ([error, result], i): Fields =>
           error === null ? { [calls[i].method]: result } : { error: errorFields(error) },
@@ -88,9 +93,9 @@ export class ServerApi {
 const pathOf = (method: string): string => `/api/${method}`;
 
 /** Decodes the request immediately, so that a malformed command fails its whole batch before any command runs. */
-function callOf(method: string, json: string): Call {
+function callOf(method: string, json: string, fields = parseObject(json)): Call {
   const shape = Object.hasOwn(SERVER_METHODS, method) ? SERVER_METHODS[method].shape : {};
-  const request = readFields(shape, parseObject(json), json, []);
+  const request = readFields(shape, fields, json, []);
   return { method, read: () => request };
 }
 
@@ -99,6 +104,10 @@ function parseObject(json: string): Readonly<Record<string, unknown>> {
   const value = parseJsonInput(json);
   if (value instanceof InvalidJson)
     throw new Malformed(value.isTooDeep ? value.problem : `not JSON ${findJsonSyntaxError(json)?.message}`);
+  return asObject(value);
+}
+
+function asObject(value: unknown): Readonly<Record<string, unknown>> {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) throw new Malformed('not a JSON object');
   return value as Readonly<Record<string, unknown>>;
 }
