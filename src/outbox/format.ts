@@ -63,8 +63,8 @@ export type Outcome =
   | {
       readonly kind: 'retry';
       readonly problem: string;
-      /** Set if a rate limit has refused the call. The row is sent again after this time, and does not count as failing. */
-      readonly afterMs?: number;
+      /** Set if `groupLimit` has refused the call. The row is sent again after the pause, and does not count as failing. */
+      readonly limit?: { readonly group: string; readonly pauseMs: number };
     }
   | Failure;
 

@@ -8,6 +8,7 @@
 import { LinkedMap } from '../core/util/linked-map.js';
 import { backoffMs } from './backoff.js';
 import type { Call, Outcome, Row } from './format.js';
+import { LimitedGroups } from './limited-groups.js';
 import { nextBatches, StoppedChannels } from './order.js';
 
 /** No more rows are read while the queue has this many rows, bytes or different channels. */
@@ -55,6 +56,8 @@ export interface Finished extends Pick<Entry, 'row' | 'call' | 'failures'> {
 export interface Exclusions {
   readonly ids: string[];
   readonly channels: Set<string>;
+  /** The channels whose names begin with one of these are excluded too. */
+  readonly prefixes: readonly string[];
   /** The ID of a barrier that excludes all later rows. */
   barrier: bigint | null;
 }
@@ -73,6 +76,7 @@ export class RowQueue {
   /** The outcomes that have not been written to the table, by row ID. */
   private readonly unsaved = new Map<string, Finished>();
   private readonly retries = new LinkedMap<string, Retry>(MAX_SKIPPED);
+  private readonly limitedGroups = new LimitedGroups();
   /** Number of rows that have ever been added. */
   added = 0;
   /** True if a channel with a backlog is about to run out of rows. Reading now overlaps with its last batches. */
@@ -98,7 +102,12 @@ export class RowQueue {
   exclusions(now: number): Exclusions {
     this.isRefillDue = false;
     const ids = [...this.entries.keys(), ...this.unsaved.keys()];
-    const excluded: Exclusions = { ids, channels: new Set(), barrier: null };
+    const excluded: Exclusions = {
+      ids,
+      channels: new Set(),
+      prefixes: this.limitedGroups.prefixes(now),
+      barrier: null,
+    };
     for (const [id, retry] of this.retries) {
       if (now < retry.dueAt || this.entries.has(id)) exclude(excluded, id, retry);
       else if (now > retry.dueAt + FORGET_MS) this.retries.delete(id);
@@ -113,7 +122,9 @@ export class RowQueue {
    */
   add(rows: readonly Row[], parse: (row: Row) => Call, excluded: Exclusions): boolean {
     const isBlocked = (channel: string): boolean =>
-      excluded.channels.has(channel) || (this.channels.get(channel)?.share ?? 0) > CHANNEL_SHARE;
+      excluded.channels.has(channel) ||
+      excluded.prefixes.some((prefix) => channel.startsWith(prefix)) ||
+      (this.channels.get(channel)?.share ?? 0) > CHANNEL_SHARE;
     for (const row of rows) {
       // One read of broadcasts can have many times this number of channels.
       if (this.channels.size >= MAX_CHANNELS) break;
@@ -173,8 +184,10 @@ export class RowQueue {
       this.unsaved.delete(row.id);
       if (outcome.kind === 'retry') {
         const { channels, isBarrier } = call;
-        const failed = outcome.afterMs === undefined ? failures + 1 : failures;
-        const dueAt = now + (outcome.afterMs ?? backoffMs(failed));
+        const { limit } = outcome;
+        const failed = limit === undefined ? failures + 1 : failures;
+        const dueAt = now + (limit?.pauseMs ?? backoffMs(failed));
+        if (limit !== undefined) this.limitedGroups.add(limit.group, channels, dueAt);
         this.retries.set(row.id, { channels, isBarrier, failures: failed, dueAt });
         retried.add(row.id);
       } else {
@@ -198,7 +211,7 @@ export class RowQueue {
 
   /** A successor stays if it has been sent, which happens to the barriers that do not wait for each other. */
   private removeWithSuccessors(ids: ReadonlySet<string>): void {
-    const removed: Exclusions = { ids: [], channels: new Set(), barrier: null };
+    const removed: Exclusions = { ids: [], channels: new Set(), prefixes: [], barrier: null };
     for (const [id, { call, isSent }] of this.entries) {
       const isSuccessor = removed.barrier !== null || call.channels.some((channel) => removed.channels.has(channel));
       if (ids.has(id) || (isSuccessor && !isSent)) exclude(removed, id, call);

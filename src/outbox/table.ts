@@ -118,7 +118,7 @@ export class OutboxTable {
    * The result can include rows of excluded channels, such as a broadcast that also has other channels.
    */
   async read(
-    { ids, channels, barrier }: Exclusions,
+    { ids, channels, prefixes, barrier }: Exclusions,
     maxRows: number,
   ): Promise<{ readonly rows: Row[]; readonly hasMore: boolean }> {
     const limit = Math.min(maxRows, this.readRows);
@@ -128,8 +128,12 @@ export class OutboxTable {
     const names = [...channels]
       .filter((name) => !name.includes('\0'))
       .map((name) => (isUtf8 ? name : Buffer.from(name)));
-    const isExcluded = (name: string): string =>
+    // The queue also skips the rows of a prefix, so the prefixes that the database may be unable to represent are left out.
+    const starts = prefixes.filter((prefix) => /^[ -~]+$/.test(prefix) || (isUtf8 && prefix.isWellFormed()));
+    const isListed = (name: string): string =>
       `${isUtf8 ? name : `convert_to(${name}, 'UTF8')`} IN (SELECT unnest($3))`;
+    const isExcluded = (name: string): string =>
+      starts.length === 0 ? isListed(name) : `(${name}) ^@ ANY ($5::text[]) OR ${isListed(name)}`;
     const { rows } = await this.client.query<Row>(
       `SELECT id::text, stamp, method, bytes,
          CASE WHEN bytes <= ${MAX_ROW_BYTES} THEN body
@@ -142,7 +146,7 @@ export class OutboxTable {
            FROM ${this.layout.name}
            WHERE ${this.isPending} AND id NOT IN (SELECT unnest($1::bigint[])) AND ($2::bigint IS NULL OR id < $2)
              AND CASE
-               WHEN cardinality($3::${isUtf8 ? 'text' : 'bytea'}[]) = 0 THEN true
+               WHEN cardinality($3::${isUtf8 ? 'text' : 'bytea'}[]) + cardinality($5::text[]) = 0 THEN true
                WHEN method::text = ANY ($4::text[]) THEN (${isExcluded(`${fields}->>'channel'`)}) IS NOT true
                WHEN method::text = 'broadcast' AND ${payloadType}_typeof(${fields}->'channels') = 'array' THEN (
                  SELECT bool_and(${isExcluded('name')}) IS NOT true
@@ -152,7 +156,7 @@ export class OutboxTable {
          ) AS candidates
        ) AS sized
        WHERE total - bytes < ${MAX_READ_BYTES} ORDER BY sized.id`,
-      [arrayOf(ids), barrier, names, this.format.channelMethods],
+      [arrayOf(ids), barrier, names, this.format.channelMethods, starts],
     );
     const hasMore = rows.length === limit || rows.reduce((sum, { bytes }) => sum + bytes, 0) >= MAX_READ_BYTES;
     if (hasMore) this.readRows = Math.min(MAX_READ_ROWS, 2 * rows.length);

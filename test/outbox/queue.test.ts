@@ -90,7 +90,7 @@ t.test('RowQueue: sends every row, and only after the earlier barriers and rows 
       confirm: () => respond(inFlight.pop(), ({ isBarrier }) => (isBarrier ? SAVED_FIRST : CONFIRMED)),
       failOnB: () => respond(inFlight.pop(), ({ channels }) => (channels.includes('b') ? RETRY : CONFIRMED)),
       retry: () => respond(inFlight.shift(), () => RETRY),
-      limit: () => respond(inFlight.shift(), () => ({ ...RETRY, afterMs: 50 })),
+      limit: () => respond(inFlight.shift(), () => ({ ...RETRY, limit: { group: 'other', pauseMs: 50 } })),
       save: () => save(now),
       pause: () => queue.removeUnsent(),
     };
@@ -207,7 +207,9 @@ t.test('RowQueue: a batch of a map ends before a write that could change the res
 
 t.test('RowQueue: a rate limit delays only its channel, for the time that it names', async (t) => {
   const { queue, read, send, finish, save } = setUp(['a', 'a', 'b', 'b']);
-  const limited = LUMESH_FORMAT.refusal(429, { error: { code: 'group_limited', retry: true, retryAfterSeconds: 0.7 } });
+  const limited = LUMESH_FORMAT.refusal(429, {
+    error: { code: 'group_limited', group: 'a', retry: true, retryAfterSeconds: 0.7 },
+  });
   read();
   queue.finish(send()[0], [limited, CONFIRMED]);
   save();
@@ -222,6 +224,26 @@ t.test('RowQueue: a rate limit delays only its channel, for the time that it nam
     finish(batch, limited);
     save(now);
   }
+});
+
+t.test('RowQueue: a rate limit delays the other channels of its group, and no further ones', async (t) => {
+  const delayedBy = (refused: string[], ...others: string[]) => {
+    const calls = [refused, ...others.map((name) => [name])].map((channels) => ({ channels, isBarrier: false }));
+    const { queue, rows, read, send, finish, save } = setUp(calls);
+    queue.add(rows.slice(0, 1), ({ call }) => call, queue.exclusions(0));
+    finish(send()[0], { ...RETRY, limit: { group: 'a', pauseMs: 500 } });
+    save();
+    read(499);
+    send();
+    read(500);
+    return send()
+      .flatMap(([{ call }]) => call.channels)
+      .filter((name) => !refused.includes(name));
+  };
+  t.strictSame(delayedBy(['a:1'], 'a:2', 'ab:1', 'b:a:1'), ['a:2']);
+  t.strictSame(delayedBy(['chat.a.1', 'chat.a.2'], 'chat.a.3', 'chat.b.1'), ['chat.a.3']);
+  t.strictSame(delayedBy(['a:x:a'], 'a:x:ab', 'a:x:b'), []);
+  t.strictSame(delayedBy(['b:a:1', 'a:1'], 'b:a:2'), []);
 });
 
 t.test('RowQueue: asks for more rows of a backlog before the channel is empty', async (t) => {

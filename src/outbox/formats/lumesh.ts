@@ -136,8 +136,9 @@ function barrierOutcome({ closed, unconfirmed }: JsonObject): Outcome | null {
 function errorOutcome(error: unknown): Outcome | null {
   if (!isObject(error) || typeof error.code !== 'string' || typeof error.retry !== 'boolean') return null;
   const problem = `${error.code}: ${error.message}`;
-  if (error.code === 'group_limited' && typeof error.retryAfterSeconds === 'number')
-    return { kind: 'retry', problem, afterMs: Math.min(MAX_BACKOFF_MS, 1000 * error.retryAfterSeconds) };
+  const { group, retryAfterSeconds } = error;
+  if (error.code === 'group_limited' && typeof group === 'string' && typeof retryAfterSeconds === 'number')
+    return { kind: 'retry', problem, limit: { group, pauseMs: Math.min(MAX_BACKOFF_MS, 1000 * retryAfterSeconds) } };
   const isPermanent = !error.retry && PERMANENT_ERRORS.includes(error.code);
   return { kind: isPermanent ? 'failed' : 'retry', problem };
 }
