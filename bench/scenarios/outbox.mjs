@@ -237,6 +237,7 @@ export const OUTBOX = {
       async (system) => {
         const rates = {};
         for (const [kind, drainKind] of Object.entries(KINDS)) {
+          if (process.env.BENCH_CASES?.split(',').includes(kind) === false) continue;
           const rows = ROWS_BY_KIND[kind] / (quick ? 4 : 1);
           await drainKind(system, `warm-${kind}`, rows / 2);
           rates[kind] = (await drainKind(system, kind, rows)).perSecond;
