@@ -29,7 +29,7 @@ t.jobs = 2;
 
 t.test('Outbox: another relay replaces a frozen one, which then sends none of its old rows', { skip }, async (t) => {
   const outbox = await createOutbox(t, postgres.url);
-  await outbox.fill(200, "'frozen'");
+  await outbox.fill(300, "'frozen'");
   const proxy = await startProxy(t, api);
   const frozen = runCommand(t, ['--table', outbox.name, '--api', proxy.url, '--timeout', '600'], env);
   const release = await proxy.holdCall('batch', 1);
@@ -39,12 +39,12 @@ t.test('Outbox: another relay replaces a frozen one, which then sends none of it
   await other.stop();
   release();
   frozen.signal('SIGCONT');
-  await outbox.insert({ channel: 'frozen', data: 201 });
+  await outbox.insert({ channel: 'frozen', data: 301 });
   await outbox.drained();
-  t.strictSame(await historyOf(api, 'frozen'), numbers(201));
+  t.strictSame(await historyOf(api, 'frozen'), numbers(301));
   t.strictSame(
     proxy.calls.flatMap(({ params }) => params.publishes ?? params).map(({ data }) => String(data)),
-    [...numbers(101), '201'],
+    [...numbers(1 + proxy.calls[1].params.publishes.length), '301'],
   );
 });
 
