@@ -1,6 +1,7 @@
 /** The map writes of `batch`, and its publishes if it is ordered. Each channel succeeds or fails independently of the others. */
 import { type OrderedMapTarget, writeMapInOrder } from '../../core/mesh/ordered-map-writes.js';
 import { type OrderedTarget, publishInOrder } from '../../core/mesh/ordered-publishes.js';
+import { forEachChannel } from '../../core/mesh/ordered-writes.js';
 import type { KeyedMapWrite, MapWriteOutcome } from '../../core/message/map.js';
 import { describeError } from '../methods/error.js';
 import { decodePayload } from '../methods/payload.js';
@@ -77,28 +78,4 @@ const mapResultOf = (channel: string, outcome: MapWriteOutcome): MapResults[numb
 function withGroupLimit<Outcome extends object>(outcomes: readonly Outcome[]): readonly Outcome[] {
   const first = outcomes.findIndex((outcome) => 'limited' in outcome);
   return first < 0 ? outcomes : outcomes.map((_, index) => outcomes[Math.min(index, first)]);
-}
-
-/** Runs the items of each channel together, and passes all results to `done` in the order of the items. */
-function forEachChannel<Item extends { readonly channel: string }, Result>(
-  items: readonly Item[],
-  done: (results: readonly Result[]) => void,
-  run: (channel: string, items: Item[], finish: (results: readonly Result[]) => void) => void,
-): void {
-  const channels = new Map<string, number[]>();
-  for (const [index, { channel }] of items.entries()) {
-    const indexes = channels.get(channel);
-    if (indexes === undefined) channels.set(channel, [index]);
-    else indexes.push(index);
-  }
-  const results: Result[] = new Array(items.length);
-  let pending = channels.size;
-  for (const [channel, indexes] of channels) {
-    const ofChannel = indexes.map((index) => items[index]);
-    run(channel, ofChannel, (finished) => {
-      for (const [i, index] of indexes.entries()) results[index] = finished[i];
-      pending--;
-      if (pending === 0) done(results);
-    });
-  }
 }

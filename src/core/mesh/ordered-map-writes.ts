@@ -30,7 +30,7 @@ export function writeMapInOrder(
     awaited: (index) => awaited[index],
     start(index, cancellation, finish) {
       const sending = { cancellation, haltsIfFull: halts && index < writes.length - 1 };
-      maps.write(channel, { ...writes[index], sending }, finish);
+      maps.write(channel, Object.assign({ sending }, writes[index]), finish);
     },
     failureKind: (outcome) => (outcome.ok ? null : outcome.kind),
     failure: ({ text }, kind) => ({ ok: false, reason: 'unavailable', problem: text, kind }),
