@@ -186,14 +186,13 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
   const certificates = new CertificateMonitor(config, meshComponents.links.certificates);
   metrics.gauge('certificate_ends_seconds', () => certificates.secondsToExpiry());
   cleanup.add(certificates.start(log));
-  const implicitBypass = guardImplicitListener(loaded, scripts);
   const components = {
     ...meshComponents,
     certificates,
     router,
     permissions,
     scripts,
-    implicitBypass,
+    implicitBypass: guardImplicitListener(loaded, scripts),
     revocations,
     lastBackup: await startLastBackup(loaded, meshComponents, cleanup),
     figures,
