@@ -20,13 +20,15 @@ const FOLDER = packagePath('src/console/assets');
 const TYPES = { html: 'text/html', css: 'text/css', js: 'text/javascript', svg: 'image/svg+xml' } as const;
 const FILES = readdirSync(FOLDER).filter((name) => name !== 'index.html');
 
+const { resolve } = createRequire(import.meta.url);
 /** The browser bundle from the `centrifuge` package. */
-const CLIENT = join(dirname(createRequire(import.meta.url).resolve('centrifuge')), '../dist/centrifuge.js');
+const CLIENT = join(dirname(resolve('centrifuge')), '../dist/centrifuge.js');
 
 const assets: ReadonlyMap<string, ConsoleAsset> = new Map([
   ['/', read('index.html')],
   ['/centrifuge.js', { type: 'text/javascript; charset=utf-8', body: readFileSync(CLIENT), isPublic: true }],
   ...FILES.map((name) => [`/console/${name}`, read(name)] as const),
+  ['/console/preact.js', { type: 'text/javascript; charset=utf-8', body: readFileSync(resolve('preact')) }],
   ['/console/drops.json', { type: 'application/json', body: Buffer.from(JSON.stringify(DROPS)) }],
 ]);
 

@@ -13,6 +13,7 @@ import type { RequestGuard } from '../auth/request-guard.js';
 import { decodeRequest } from '../json.js';
 import { describeError } from '../methods/error.js';
 import { errorEnvelope } from '../v1/envelope.js';
+import { errorPage, opensConsole } from './error-page.js';
 import type { Reply, Request } from './request.js';
 
 export class Exchange {
@@ -68,7 +69,8 @@ export class Exchange {
     if (!this.isDispatched) this.onRefused?.(error);
     this.guard.failed(error);
     if (!this.isDispatched) this.guard.refusedCall({ method: this.request.path, address: this.address }, error);
-    this.respond(errorReply(this.request.path, error, status, headers));
+    const reply = errorReply(this.request.path, error, status, headers);
+    this.respond(opensConsole(this.request) ? { ...reply, ...errorPage(error) } : reply);
   }
 
   /** Authenticates the request, by API key if one is given. Sends the error response on failure. */

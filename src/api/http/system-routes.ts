@@ -41,6 +41,9 @@ export function routePages(routes: Routes, guard: RequestGuard, backplane: Backp
   });
   const versions = JSON.stringify({ apis: ['v1', 'v2'], version: backplane.version, node: backplane.nodeId });
   routes.add('/version', 'GET', (exchange) => exchange.admit('read', () => exchange.json(versions)));
+  routes.add('/console/user', 'GET', (exchange) =>
+    exchange.admit('read', ({ name }) => exchange.json(JSON.stringify({ user: name }))),
+  );
   for (const [path, describe] of [
     ['/v2/openapi.json', openApi],
     ['/openapi.json', version1OpenApi],

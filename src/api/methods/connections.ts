@@ -67,7 +67,7 @@ const connection = z
     ageSeconds: count('Age of the connection.'),
     bufferedBytes: count('Size of the send buffer.'),
     subscriptions: count('Number of subscribed channels and patterns.'),
-    channels: texts('The first five subscribed channels and patterns.'),
+    channels: texts('The first five subscribed channels and patterns, or the first 10,000 if you filter by `client`.'),
   })
   .meta({ title: 'Connection' });
 

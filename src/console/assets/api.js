@@ -9,20 +9,49 @@ const API_URL = location.origin + location.pathname.replace(/\/[^/]*$/, '');
 /** The node sends a heartbeat every five seconds. */
 const MAX_SILENCE_MS = 15_000;
 
+const TIMEOUT_MS = 10_000;
+/** A proxy sends these statuses if it cannot reach the node. */
+const GATEWAY_ERRORS = [502, 503, 504];
+
 /** A failed API call. `status` is 0 if the node did not respond. */
 export class RequestError extends Error {
-  constructor(message, status) {
+  /** @param {boolean} [executed] False if the node has reported that the call had no effect. */
+  constructor(message, status, executed) {
     super(message);
     this.status = status;
+    this.isTemporary = status === 0 || status === 429 || status >= 500;
+    this.mayHaveRun = this.isTemporary && executed !== false;
   }
 }
 
+const noResponse = () => new RequestError('The node is not responding.', 0);
+
+/** Returns a successful response, or throws a RequestError. */
 async function request(path, options) {
-  try {
-    return await fetch(API_URL + path, { cache: 'no-store', signal: AbortSignal.timeout(10_000), ...options });
-  } catch {
-    throw new RequestError('The node is not responding.', 0);
-  }
+  const defaults = { cache: 'no-store', signal: AbortSignal.timeout(TIMEOUT_MS) };
+  const response = await fetch(API_URL + path, { ...defaults, ...options }).catch(() => null);
+  if (response === null) throw noResponse();
+  if (response.ok) return response;
+  const { status } = response;
+  if (status === 401) throw new RequestError('Your login is no longer valid. Reload the page to log in again.', status);
+  const body = await response.json().catch(() => null);
+  // Paths outside /v2 report errors in the format of version 1.
+  const message = body?.error?.message ?? body?.E?.m;
+  if (message !== undefined) throw new RequestError(sentence(message), status, body.error?.executed);
+  throw GATEWAY_ERRORS.includes(status)
+    ? noResponse()
+    : new RequestError(`The request failed with HTTP ${status}.`, status);
+}
+
+/** Keeps the case of the message, because it can begin with the name of a field or a node. */
+const sentence = (message) => message.replace(/\.?$/, '.');
+
+/** Fetches JSON. Returns the result or throws a RequestError. */
+export async function fetchJson(path, options) {
+  const response = await request(path, options);
+  return response.json().catch((error) => {
+    throw error instanceof SyntaxError ? new RequestError('The response is not JSON.', response.status) : noResponse();
+  });
 }
 
 const post = (params) => ({
@@ -31,16 +60,8 @@ const post = (params) => ({
   body: JSON.stringify(params),
 });
 
-/** Calls a method of the API. Returns the result or throws a RequestError. */
-export async function call(method, params = {}, options = {}) {
-  const response = await request(`/v2/${method}`, { ...post(params), ...options });
-  const body = await response.json().catch(() => null);
-  if (body === null)
-    throw new RequestError(`The node returned HTTP ${response.status} without a JSON body.`, response.status);
-  if (!response.ok)
-    throw new RequestError(body.error?.message ?? `The node returned HTTP ${response.status}.`, response.status);
-  return body;
-}
+/** Calls a method of the API. */
+export const call = (method, params = {}, options = {}) => fetchJson(`/v2/${method}`, { ...post(params), ...options });
 
 /**
  * Calls `subscribe` or `subscribePatterns`, and yields the JSON-RPC response and the events until the stream ends, breaks,
@@ -51,10 +72,6 @@ export async function* subscribe(method, params, controller) {
   let timer = abortLater();
   try {
     const response = await request(`/console/${method}`, { ...post(params), signal: controller.signal });
-    if (!response.ok) {
-      const body = await response.json().catch(() => null);
-      throw new RequestError(body?.E?.m ?? `The node returned HTTP ${response.status}.`, response.status);
-    }
     const reader = response.body.getReader();
     const decoder = new TextDecoder();
     for (let rest = ''; ; ) {
@@ -81,11 +98,4 @@ export async function listAll(method, field, params = {}) {
     cursor = page.nextCursor;
   }
   return items;
-}
-
-/** Fetches a static JSON file. */
-export async function fetchJson(path) {
-  const response = await request(path, {});
-  if (!response.ok) throw new RequestError(`The node returned HTTP ${response.status}.`, response.status);
-  return response.json();
 }

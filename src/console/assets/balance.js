@@ -1,6 +1,5 @@
 /** The note on the Overview page that suggests a rebalance. */
 import { listAll } from './api.js';
-import { element, prose } from './dom.js';
 import { count } from './format.js';
 import { mesh } from './store.js';
 
@@ -15,7 +14,7 @@ function isUneven(nodes) {
 }
 
 /** Returns null if the load is even among the nodes that `lumesh rebalance` selects by default. */
-export async function balanceNote() {
+export async function balanceAdvice() {
   const hasGateways = mesh.living.some(({ role }) => role === 'gateway');
   const ready = mesh.living.filter(
     ({ reasons, role, connections }) =>
@@ -28,5 +27,5 @@ export async function balanceNote() {
   if (!isUneven(nodes)) return null;
   const [most, fewest] = [nodes[0], nodes.at(-1)].map(({ node, connections }) => `${node} has ${count(connections)}`);
   const text = `The clients are spread unevenly: ${most}, and ${fewest}. Run \`lumesh rebalance\` to even them out.`;
-  return element('p', { class: 'health warn' }, element('span', {}, prose(text)));
+  return text;
 }

@@ -1,6 +1,7 @@
 /** The Lua page's tables of slow lines and suspended callbacks. */
-import { element, nodeName, table } from './dom.js';
+import { nodeName, row, table } from './dom.js';
 import { age, count, duration, time } from './format.js';
+import { h } from './preact.js';
 
 const MAX_ROWS = 20;
 
@@ -40,14 +41,16 @@ function lineTable(title, lines, columns, cellsOf) {
   if (lines.length === 0) return null;
   const rows = lines
     .slice(0, MAX_ROWS)
-    .map((one) => [
-      [element('span', { class: 'mono' }, one.line ?? 'unknown'), element('small', {}, one.callback)],
-      nodeName(one.node),
-      [
-        element('span', { class: one.isReplaced ? 'mono warn-text' : 'mono' }, one.version),
-        one.isReplaced ? element('small', {}, 'replaced') : null,
-      ],
-      ...cellsOf(one),
-    ]);
-  return element('section', {}, element('h3', {}, title), table(['Line', 'Node', 'Version', ...columns], rows));
+    .map((one) =>
+      row(`${one.node} ${one.version} ${one.callback} ${one.line}`, [
+        [h('span', { class: 'mono' }, one.line ?? 'unknown'), h('small', {}, one.callback)],
+        nodeName(one.node),
+        [
+          h('span', { class: one.isReplaced ? 'mono warn-text' : 'mono' }, one.version),
+          one.isReplaced ? h('small', {}, 'replaced') : null,
+        ],
+        ...cellsOf(one),
+      ]),
+    );
+  return h('section', {}, h('h3', {}, title), table(['Line', 'Node', 'Version', ...columns], rows));
 }

@@ -1,5 +1,5 @@
 /** Draws one cluster metric over the last few minutes as an area chart, stacked by node. */
-import { drawing, element } from './dom.js';
+import { h } from './preact.js';
 import { CHART_SPAN_MS, mesh, shadeOf } from './store.js';
 
 const [WIDTH, HEIGHT] = [300, 56];
@@ -13,18 +13,18 @@ export function chart(title, name, show) {
   const top = Math.max(...sums, 0);
   const last = sums.at(-1);
   const known = past.length > 0;
-  return element(
+  return h(
     'section',
     { class: 'tile' },
-    element('h2', {}, title),
-    element('strong', {}, known ? show(last) : '–'),
+    h('h2', {}, title),
+    h('strong', {}, known ? show(last) : '–'),
     area(past, name, top),
-    element(
+    h(
       'footer',
       {},
-      element('span', {}, `${minutes()} min ago`),
-      top > 0 ? element('span', {}, `max ${show(top)}`) : null,
-      element('span', {}, 'now'),
+      h('span', {}, `${minutes()} min ago`),
+      top > 0 ? h('span', {}, `max ${show(top)}`) : null,
+      h('span', {}, 'now'),
     ),
   );
 }
@@ -44,12 +44,12 @@ function area(past, name, top) {
     const up = past.map((reading, i) => `${x(reading)} ${y(roof[i])}`);
     const back = past.map((reading, i) => `${x(reading)} ${y(floor[i])}`).reverse();
     floor = roof;
-    return drawing(
+    return h(
       'path',
-      { class: shadeOf(id), d: up.length === 0 ? '' : `M${[...up, ...back].join('L')}Z` },
-      drawing('title', {}, id),
+      { key: id, class: shadeOf(id), d: up.length === 0 ? '' : `M${[...up, ...back].join('L')}Z` },
+      h('title', {}, id),
     );
   });
   const frame = { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: 'none', 'aria-hidden': 'true' };
-  return drawing('svg', frame, layers);
+  return h('svg', frame, layers);
 }

@@ -1,63 +1,67 @@
-/**
- * The Connections page: lists the cluster's clients, filters them by user, channel, address or node, and closes them.
- */
+/** The Connections page: lists the cluster's clients, filters them, and closes them. */
+import { confirmFirst } from './actions.js';
+import { hrefOf } from './address.js';
 import { call } from './api.js';
-import { card, draw, element, filterForm, table } from './dom.js';
+import { banner, button, card, row, table } from './dom.js';
+import { filterForm, filtersOf } from './fields.js';
 import { age, bytes, count, plural } from './format.js';
 import { traceLink } from './links.js';
-import { Pager, pageSize } from './pager.js';
+import { cursorOf, pager, pageSize } from './pager.js';
+import { h } from './preact.js';
+import { query, show } from './queries.js';
 
 const PAGE = 100;
-const FIELDS = { user: 'User', channel: 'Channel', address: 'Address, like 10.0.*', node: 'Node' };
+const FIELDS = { user: 'User', channel: 'Channel', address: 'Address, like 10.0.*', node: 'Node', client: 'Client ID' };
+const COLUMNS = [
+  'Client',
+  'Protocol',
+  'Address',
+  'Node',
+  ['Connected', 'number'],
+  ['Buffered', 'number'],
+  'Channels',
+  '',
+];
 const ADAPTERS = { centrifuge: 'Centrifugo', pusher: 'Pusher' };
 const TRANSPORTS = { websocket: 'WebSocket', tcp: 'TCP', socket: 'TCP', sse: 'SSE', http_stream: 'HTTP stream' };
-const filters = { user: '', channel: '', address: '', node: '' };
-const pager = new Pager();
-let statusText = '';
-/** The close target that is awaiting confirmation. */
-let confirming = '';
 
-/** `preset` is a filter from another page's link, such as `channel=name`. */
-export async function connections(root, preset, isNew) {
-  listen(root);
-  if (isNew) confirming = '';
-  if (isNew && preset !== '') {
-    const [name, value] = preset.split(/=(.*)/s);
-    for (const key of Object.keys(filters)) filters[key] = key === name ? value : '';
-    pager.reset();
-    for (const input of root.querySelectorAll('input')) input.value = filters[input.name];
-  }
-  const query = { ...filters };
-  const list = await call('connections.list', { ...query, cursor: pager.after, limit: pageSize(PAGE) });
-  if (Object.keys(query).some((key) => query[key] !== filters[key])) return;
-  const all = Object.values(list.matching).reduce((sum, number) => sum + (number ?? 0), 0);
-  const narrow = filters.user + filters.channel + filters.address !== '';
-  draw(
-    root,
-    element('h1', {}, 'Connections'),
-    filterForm(FIELDS, filters),
-    element('p', { class: 'result', role: 'status' }, statusText),
-    card(
-      plural(all, 'connection'),
-      narrow && all > 0 ? closeButton('all', all === 1 ? 'Close connection' : `Close all ${count(all)}`) : '',
-      table(
-        ['Client', 'Protocol', 'Address', 'Node', ['Connected', 'number'], ['Buffered', 'number'], 'Channels', ''],
-        list.connections.map(row),
-        'No matching connections.',
-      ),
-      pager.draw(list.nextCursor),
-    ),
-  );
+const load = (params) => call('connections.list', params);
+
+export function connections() {
+  const filters = filtersOf(FIELDS);
+  const list = query(load, { ...filters, cursor: cursorOf('after'), limit: pageSize(PAGE) });
+  return [
+    h('h1', {}, 'Connections'),
+    filterForm(FIELDS, ['after']),
+    show(list, (page, isCurrent) => listCard(page, filters, isCurrent), { title: 'Connections' }),
+  ];
 }
 
-function row(connection) {
-  const { client: id, node, user, address, ageSeconds, bufferedBytes, subscriptions, channels } = connection;
-  const more = subscriptions > channels.length ? ` and ${subscriptions - channels.length} more` : '';
+function listCard({ connections, matching, nextCursor }, filters, isCurrent) {
+  const all = Object.values(matching).reduce((sum, number) => sum + (number ?? 0), 0);
+  const silent = Object.keys(matching).filter((node) => matching[node] === null);
+  // The API refuses to close all connections of a node.
+  const canCloseAll = isCurrent && all > 0 && Object.entries(filters).some(([name, value]) => name !== 'node' && value);
+  const closeAll = () => closeMatching(filters, all, silent);
   return [
+    silent.length > 0 ? banner('warn', [`The list is incomplete: no response from ${silent.join(', ')}.`]) : null,
+    card(
+      plural(all, 'connection'),
+      canCloseAll && button(all === 1 ? 'Close connection' : `Close all ${count(all)}`, closeAll, { class: 'small' }),
+      table(COLUMNS, connections.map(rowOf), all > 0 ? 'No connections on this page.' : 'No matching connections.'),
+      pager('after', nextCursor),
+    ),
+  ];
+}
+
+function rowOf(connection) {
+  const { client, node, user, address, ageSeconds, bufferedBytes, subscriptions, channels } = connection;
+  const more = subscriptions - channels.length;
+  return row(client, [
     [
-      user === '' ? null : traceLink('user', user, element('b', {}, user)),
-      connection.clientName ? element('small', { class: 'wrap' }, connection.clientName) : null,
-      element('small', { class: 'mono' }, traceLink('client', id, id, { class: 'quiet' })),
+      user === '' ? null : traceLink('user', user, h('b', {}, user)),
+      connection.clientName ? h('small', { class: 'wrap' }, connection.clientName) : null,
+      h('small', { class: 'mono' }, traceLink('client', client, client, { class: 'quiet' })),
     ],
     protocolOf(connection),
     // Port 0 means that the client's port is unknown.
@@ -65,51 +69,41 @@ function row(connection) {
     node,
     age(ageSeconds),
     bufferedBytes === 0 ? '–' : bytes(bufferedBytes),
-    element('span', { class: 'mono wrap' }, channels.join(' ') + more),
-    closeButton(id, 'Close'),
-  ];
+    h(
+      'span',
+      { class: 'mono wrap' },
+      channels.join(' '),
+      more > 0 && [' ', h('a', { href: hrefOf('connections', '', { client }) }, `and ${count(more)} more`)],
+    ),
+    button('Close', () => closeOne(connection), { class: 'small' }),
+  ]);
 }
 
 function protocolOf({ transport, adapter }) {
   const name = TRANSPORTS[transport] ?? transport;
-  return adapter ? [ADAPTERS[adapter] ?? adapter, element('small', {}, name)] : name;
+  return adapter ? [ADAPTERS[adapter] ?? adapter, h('small', {}, name)] : name;
 }
 
-const closeButton = (what, text) =>
-  element(
-    'button',
-    { type: 'button', class: 'small', 'data-close': what, 'data-sure': confirming === what },
-    confirming === what ? 'Confirm' : text,
-  );
-
-function listen(root) {
-  const refresh = () => connections(root, '').catch(() => {});
-  root.onsubmit ??= (event) => event.preventDefault();
-  root.oninput ??= ({ target }) => {
-    filters[target.name] = target.value.trim();
-    pager.reset();
-    confirming = '';
-    refresh();
-  };
-  root.onclick ??= async ({ target, detail }) => {
-    const { close } = target.dataset;
-    // A double click must not count as confirmation.
-    if (close !== undefined && detail > 1) return;
-    const isTurned = pager.turn(target);
-    // The second click confirms.
-    if (close !== undefined && confirming === close)
-      statusText = await closeConnections(close === 'all' ? filters : { client: close });
-    confirming = close === confirming ? '' : (close ?? '');
-    if (isTurned || close !== undefined) refresh();
-  };
+function closeOne({ client, user }) {
+  const target = user === '' ? `client ${client}` : `user ${user} (client ${client})`;
+  close({ client }, `Close the connection of ${target}?`, `of ${target}`);
 }
 
-async function closeConnections(filter) {
-  try {
-    const result = await call('connections.close', { ...filter, reason: 'closed by the operator' });
-    const unconfirmed = result.unconfirmed.length > 0 ? ` No response from ${result.unconfirmed.join(', ')}.` : '';
-    return `${plural(result.closed, 'connection')} closed.${unconfirmed}`;
-  } catch (error) {
-    return error.message;
-  }
+function closeMatching(filters, number, silent) {
+  const conditions = Object.entries(filters).filter(([, value]) => value !== '');
+  const target = `with ${conditions.map(([name, value]) => `${name} ${value}`).join(' and ')}`;
+  const known = `${silent.length > 0 ? 'At least ' : ''}${plural(number, 'connection matches', 'connections match')} now.`;
+  close(filters, `Close every connection ${target}? ${known}`, target);
+}
+
+function close(filter, question, target) {
+  const run = async () => {
+    const { closed, unconfirmed } = await call('connections.close', { ...filter, reason: 'closed by the operator' });
+    const done =
+      closed === 0 ? `Found no open connection ${target}.` : `Closed ${plural(closed, 'connection')} ${target}.`;
+    if (unconfirmed.length > 0) return { tone: 'warn', text: `${done} No response from ${unconfirmed.join(', ')}.` };
+    return { tone: closed === 0 ? 'warn' : 'good', text: done };
+  };
+  const name = `Closing connections ${target}`;
+  confirmFirst({ question, verb: 'Close', name, run, ifUnknown: 'Check the list before you try again.' });
 }

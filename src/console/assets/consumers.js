@@ -1,28 +1,29 @@
 /** The Consumers page: the worker pools and the devices that use named consumers, with their lag. */
-import { call } from './api.js';
-import { card, draw, element, filterForm, prose, table } from './dom.js';
-import { failuresCard, retryClicked } from './failed-jobs.js';
+import { param, setParams } from './address.js';
+import { call, listAll } from './api.js';
+import { banner, card, row, table } from './dom.js';
+import { failuresCard } from './failed-jobs.js';
+import { filterForm, filtersOf } from './fields.js';
 import { age, count, plural } from './format.js';
-import { Pager } from './pager.js';
-import { shorten, toggleList } from './short-list.js';
+import { channelLink } from './links.js';
+import { cursorOf, pager } from './pager.js';
+import { cloneElement, h } from './preact.js';
+import { query, show } from './queries.js';
+import { shorten } from './short-list.js';
+import { outages } from './storage.js';
 
 /** The rows of one page are sorted in the browser, so a page is as large as the API allows. */
 const PAGE = 1000;
 /** A page of the API can be empty although more follow, because one request scans a limited number of channels. */
 const MAX_REQUESTS = 10;
-const FIELDS = { channel: 'Channel', user: 'User' };
+const FIELDS = { prefix: 'Channel begins with', user: 'User' };
 
-const mono = (text) => element('span', { class: 'mono' }, text);
-const flagged = (isBad, text) => element('span', { class: isBad ? 'bad-text' : null }, text);
+const mono = (text) => h('span', { class: 'mono' }, text);
+const flagged = (isBad, text) => h('span', { class: isBad ? 'bad-text' : null }, text);
 const column = (title, key, render, kind = 'number') => ({ title, key, render, kind });
 
 const NAME_COLUMNS = [
-  column(
-    'Channel',
-    'channel',
-    ({ channel }) => element('a', { href: `#channels/${encodeURIComponent(channel)}`, class: 'mono' }, channel),
-    null,
-  ),
+  column('Channel', 'channel', ({ channel }) => channelLink(channel), null),
   column('Consumer', 'consumer', ({ consumer }) => mono(consumer), null),
 ];
 const LAG_COLUMNS = [
@@ -35,9 +36,9 @@ const LAST_COLUMNS = [
   column('Position', 'position', ({ position }) => mono(position), null),
 ];
 
-const section = (fields) => ({ ...fields, pager: new Pager(), sortKey: 'lag', isDescending: true });
+/** The key of a section is its type of consumer, and the parameter of its pager. */
 const SECTIONS = {
-  pull: section({
+  pull: {
     title: 'Worker pools',
     about: 'Backends that pull jobs',
     columns: [
@@ -48,55 +49,62 @@ const SECTIONS = {
       column('Failures', 'failures', ({ failures }) => count(failures)),
       ...LAST_COLUMNS,
     ],
-  }),
-  subscription: section({
+  },
+  subscription: {
     title: 'Devices',
     about: 'Clients and backends that subscribe',
     columns: [
       ...NAME_COLUMNS,
-      column('User', 'user', ({ user }) => element('span', { class: 'wrap' }, user || '–'), null),
+      column('User', 'user', ({ user }) => h('span', { class: 'wrap' }, user || '–'), null),
       ...LAG_COLUMNS,
       ...LAST_COLUMNS,
     ],
-  }),
+  },
 };
-const filters = { channel: '', user: '' };
-/** Increases with each change by the user, so that a response to an older query is discarded. */
-let revision = 0;
 
-export async function consumers(root) {
-  listen(root);
-  const started = revision;
-  const pages = await Promise.all(Object.entries(SECTIONS).map(([type, { pager }]) => load(type, pager.after)));
-  if (started !== revision) return;
-  const problems = poolProblems(pages[0].consumers);
-  draw(
-    root,
-    element('h1', {}, 'Consumers'),
-    filterForm(FIELDS, filters),
-    problems.length === 0
-      ? null
-      : element(
-          'p',
-          { class: 'health warn', role: 'status' },
-          problems.map((line) => element('span', {}, prose(line))),
-        ),
-    sectionCard('pull', pages[0]),
-    failuresCard(pages[0].consumers),
-    sectionCard('subscription', pages[1]),
-  );
+export function consumers() {
+  const filters = filtersOf(FIELDS);
+  const lists = query(load, { filters, pull: cursorOf('pull'), subscription: cursorOf('subscription') });
+  const view = ({ pools, devices, unavailable }) => {
+    const problems = poolProblems(pools.consumers);
+    const context = { isFiltered: filters.prefix + filters.user !== '', isOutage: unavailable.length > 0 };
+    return [
+      context.isOutage && banner('bad', unavailable),
+      problems.length > 0 && banner('warn', problems),
+      sectionCard('pull', pools, context),
+      failuresCard(pools.consumers),
+      sectionCard('subscription', devices, context),
+    ];
+  };
+  return [h('h1', {}, 'Consumers'), filterForm(FIELDS, Object.keys(SECTIONS)), show(lists, view)];
 }
 
-async function load(type, cursor) {
-  const params = { type, channel: filters.channel, ...(filters.user === '' ? {} : { user: filters.user }) };
+async function load({ filters: { prefix, user }, pull, subscription }, { signal }) {
+  // An empty `user` would select the consumers of backends.
+  const filter = { prefix, user: user || undefined };
+  const [pools, devices, storage] = await Promise.all([
+    loadPage({ ...filter, type: 'pull' }, pull, signal),
+    loadPage({ ...filter, type: 'subscription' }, subscription, signal),
+    listAll('storage.status', 'nodes'),
+  ]);
+  return { pools, devices, unavailable: outages(storage) };
+}
+
+async function loadPage(params, cursor, signal) {
   const page = { consumers: [], nextCursor: cursor, unconfirmed: [] };
-  for (let i = 0; i < MAX_REQUESTS && page.nextCursor !== null && page.consumers.length < PAGE; i++) {
+  for (
+    let i = 0;
+    i < MAX_REQUESTS && page.nextCursor !== null && page.consumers.length < PAGE && !signal.aborted;
+    i++
+  ) {
     const next = await call('consumers.list', {
       ...params,
       cursor: page.nextCursor,
       limit: PAGE - page.consumers.length,
     });
-    Object.assign(page, next, { consumers: [...page.consumers, ...next.consumers] });
+    page.consumers.push(...next.consumers);
+    page.nextCursor = next.nextCursor;
+    page.unconfirmed = [...new Set([...page.unconfirmed, ...next.unconfirmed])];
   }
   return page;
 }
@@ -128,58 +136,44 @@ function blockedPools(pools) {
   });
 }
 
-function sectionCard(type, { consumers, nextCursor, unconfirmed }) {
-  const { title, about, columns, pager, sortKey, isDescending } = SECTIONS[type];
-  const isOnlyPage = pager.after === '' && nextCursor === null;
-  const compare = (a, b) => (a[sortKey] < b[sortKey] ? -1 : a[sortKey] > b[sortKey] ? 1 : 0);
-  const sorted = consumers.toSorted((a, b) => (isDescending ? compare(b, a) : compare(a, b)));
-  const { rows, more } = shorten(type, sorted);
-  const heads = columns.map(({ title, key, kind }) => [
-    title,
-    kind,
-    { key, order: key !== sortKey ? 'none' : isDescending ? 'descending' : 'ascending' },
-  ]);
-  const isFiltered = filters.channel + filters.user !== '';
-  const empty = !isOnlyPage ? 'No consumers on this page.' : isFiltered ? 'No matching consumers.' : 'There are none.';
-  const aside =
-    unconfirmed.length > 0 ? `Not included: ${unconfirmed.join(', ')}` : isOnlyPage ? about : 'Sorted within this page';
-  const created = card(
-    title,
-    aside,
-    table(
-      heads,
-      rows.map((row) => columns.map(({ render }) => render(row))),
-      empty,
-    ),
-    more,
-    pager.draw(nextCursor),
-  );
-  created.dataset.type = type;
-  return created;
+/** Returns the order of a section. Its parameter is the key of a column, with a leading "-" for a descending order. */
+function orderOf(type) {
+  const value = param(`${type}Order`) || '-lag';
+  return { sortKey: value.replace(/^-/, ''), isDescending: value.startsWith('-') };
 }
 
-function listen(root) {
-  const refresh = () => {
-    revision++;
-    consumers(root).catch(() => {});
-  };
-  root.onsubmit ??= (event) => event.preventDefault();
-  root.oninput ??= ({ target }) => {
-    filters[target.name] = target.value.trim();
-    for (const { pager } of Object.values(SECTIONS)) pager.reset();
-    refresh();
-  };
-  root.onclick ??= ({ target }) => {
-    if (target.dataset.retry !== undefined) return void retryClicked(target, refresh);
-    if (toggleList(target)) return refresh();
-    const clicked = SECTIONS[target.closest('[data-type]')?.dataset.type];
-    const { sort } = target.dataset;
-    if (clicked === undefined || (sort === undefined && !clicked.pager.turn(target))) return;
-    if (sort !== undefined) {
-      const isNumber = clicked.columns.some(({ key, kind }) => key === sort && kind === 'number');
-      clicked.isDescending = sort === clicked.sortKey ? !clicked.isDescending : isNumber;
-      clicked.sortKey = sort;
-    }
-    refresh();
-  };
+function sectionCard(type, { consumers, nextCursor, unconfirmed }, { isFiltered, isOutage }) {
+  const { title, about, columns } = SECTIONS[type];
+  const { sortKey, isDescending } = orderOf(type);
+  const compare = (a, b) => (a[sortKey] < b[sortKey] ? -1 : a[sortKey] > b[sortKey] ? 1 : 0);
+  const { rows, more } = shorten(
+    type,
+    consumers.toSorted((a, b) => (isDescending ? compare(b, a) : compare(a, b))),
+  );
+  const heads = columns.map(({ title, key, kind }) => {
+    const nextIsDescending = key === sortKey ? !isDescending : kind === 'number';
+    const sort = () => setParams({ [`${type}Order`]: nextIsDescending ? `-${key}` : key });
+    return [title, kind, { sort, order: key !== sortKey ? 'none' : isDescending ? 'descending' : 'ascending' }];
+  });
+  const isOnlyPage = cursorOf(type) === '' && nextCursor === null;
+  const none = !isOnlyPage ? 'No consumers on this page.' : isFiltered ? 'No matching consumers.' : 'There are none.';
+  const isIncomplete = isOutage || unconfirmed.length > 0;
+  const missing = unconfirmed.length > 0 ? `No data from ${unconfirmed.join(', ')}` : 'May be incomplete';
+  const created = card(
+    title,
+    isIncomplete ? h('span', { class: 'bad-text' }, missing) : isOnlyPage ? about : 'Sorted within this page',
+    table(
+      heads,
+      rows.map((one) =>
+        row(
+          JSON.stringify([one.channel, one.consumer, one.user]),
+          columns.map(({ render }) => render(one)),
+        ),
+      ),
+      isIncomplete ? `${title} are unavailable.` : none,
+    ),
+    more,
+    pager(type, nextCursor),
+  );
+  return cloneElement(created, { 'data-type': type });
 }

@@ -1,14 +1,15 @@
 /** Dropped messages and connections by reason, with the suggested fix. */
 import { fetchJson } from './api.js';
-import { card, element, prose, table } from './dom.js';
+import { card, prose, row, table } from './dom.js';
 import { count } from './format.js';
+import { h } from './preact.js';
 import { mesh } from './store.js';
 
-let reasons = null;
+/** Resolves with the description and the fix of each reason. */
+export const loadDropReasons = () => fetchJson('/console/drops.json');
 
-/** Resolves with the card of the unexpected drops, and that of the routine ones or null. */
-export async function dropCards() {
-  reasons ??= await fetchJson('/console/drops.json');
+/** Returns the card of the unexpected drops, and that of the routine ones or null. */
+export function dropCards(reasons) {
   const sums = new Map();
   for (const { node: nodeId, stats } of mesh.living) {
     for (const [reason, number] of Object.entries(stats?.drops ?? {})) {
@@ -20,12 +21,13 @@ export async function dropCards() {
     nodes,
     sum: nodes.reduce((sum, [, one]) => sum + one, 0),
   }));
-  const rowOf = ({ reason, nodes, sum }) => [
-    element('b', {}, reason.replaceAll('_', ' ')),
-    [count(sum), element('small', {}, nodes.map(([id, one]) => `${id}: ${count(one)}`).join(' · '))],
-    element('span', { class: 'wrap' }, prose(reasons[reason]?.what ?? 'See the log for details.')),
-    element('span', { class: 'wrap' }, prose(reasons[reason]?.cure ?? '')),
-  ];
+  const rowOf = ({ reason, nodes, sum }) =>
+    row(reason, [
+      h('b', {}, reason.replaceAll('_', ' ')),
+      [count(sum), h('small', {}, nodes.map(([id, one]) => `${id}: ${count(one)}`).join(' · '))],
+      h('span', { class: 'wrap' }, prose(reasons[reason]?.what ?? 'See the log for details.')),
+      h('span', { class: 'wrap' }, prose(reasons[reason]?.cure ?? '')),
+    ]);
   const columns = ['Reason', ['Count', 'number'], 'Description', 'Suggested fix'];
   const byNumber = all.sort((a, b) => b.sum - a.sum);
   const isRoutine = ({ reason }) => reasons[reason]?.routine === true;

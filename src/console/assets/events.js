@@ -1,47 +1,45 @@
 /** The Events page: recent events from all nodes. */
+
+import { param, setParams } from './address.js';
 import { call } from './api.js';
-import { card, dot, draw, element, nodeName, prose } from './dom.js';
+import { button, card, dot, nodeName, prose } from './dom.js';
 import { time } from './format.js';
+import { h } from './preact.js';
+import { query, show } from './queries.js';
 
 const MAX_EVENTS = 500;
 const TONES = { info: 'off', warn: 'warn', error: 'bad' };
 const GOOD_EVENTS = ['joined', 'ready', 'cleared', 'storage_available', 'storage_freed', 'memory_freed'];
 const FIELD_LABELS = { why: 'cause', cure: 'hint' };
-let selected = '';
 
-export async function events(root) {
-  const { events: all } = await call('events.list', { limit: MAX_EVENTS });
-  const names = [...new Set(all.map(({ event }) => event))].sort();
-  // Reset the filter if newer events have displaced all events of the selected type.
-  if (!names.includes(selected)) selected = '';
+export const loadEvents = () => call('events.list', { limit: MAX_EVENTS }).then(({ events }) => events);
+
+export function events() {
+  const selected = param('type');
   const choice = (name, text) =>
-    element(
-      'button',
-      { type: 'button', class: 'chip', 'data-event': name, 'aria-pressed': String(selected === name) },
-      text,
-    );
-  root.onclick ??= ({ target }) => {
-    const picked = target.closest('[data-event]')?.dataset.event;
-    if (picked === undefined) return;
-    selected = picked;
-    events(root).catch(() => {});
+    button(text, () => setParams({ type: name }), { key: name, class: 'chip', 'aria-pressed': selected === name });
+  const view = (all) => {
+    // The selected type stays if newer events have displaced all of its events.
+    const names = [...new Set([...all.map(({ event }) => event), selected])].sort();
+    return [
+      h(
+        'div',
+        { class: 'chips' },
+        names.map((name) => choice(name, name.replaceAll('_', ' ') || 'all')),
+      ),
+      card(
+        'Recent events',
+        'Newest first',
+        eventRows(all.filter(({ event }) => selected === '' || event === selected)),
+      ),
+    ];
   };
-  draw(
-    root,
-    element('h1', {}, 'Events'),
-    element(
-      'div',
-      { class: 'chips' },
-      choice('', 'all'),
-      names.map((name) => choice(name, name.replaceAll('_', ' '))),
-    ),
-    card('Recent events', 'Newest first', eventRows(all.filter(({ event }) => selected === '' || event === selected))),
-  );
+  return [h('h1', {}, 'Events'), show(query(loadEvents), view)];
 }
 
 export function eventRows(list) {
-  if (list.length === 0) return element('p', { class: 'empty' }, 'No events.');
-  return element(
+  if (list.length === 0) return h('p', { class: 'empty' }, 'No events.');
+  return h(
     'ol',
     { class: 'events' },
     list.map(({ at, event, level, text, occurrences: times, nodes, fields }) => {
@@ -49,18 +47,16 @@ export function eventRows(list) {
       const tone = GOOD_EVENTS.includes(event) ? 'good' : TONES[level];
       const details = Object.entries(others)
         .filter(([, value]) => value !== null && value !== '')
-        .map(([name, value]) =>
-          element('span', {}, element('i', {}, `${FIELD_LABELS[name] ?? name}: `), prose(textOf(value))),
-        );
-      return element(
+        .map(([name, value]) => h('span', {}, h('i', {}, `${FIELD_LABELS[name] ?? name}: `), prose(textOf(value))));
+      return h(
         'li',
-        {},
-        element('time', { datetime: at, title: at }, time(at)),
+        { key: `${at} ${nodes[0]} ${text}` },
+        h('time', { datetime: at, title: at }, time(at)),
         dot(tone),
         nodeName(member ?? nodes[0]),
-        element('span', { class: 'what' }, prose(times > 1 ? `${text.replace(/\.$/, '')} (${times} times)` : text)),
-        element('span', { class: 'details' }, details),
-        member ? element('small', {}, `reported by ${nodes.join(', ')}`) : null,
+        h('span', { class: 'what' }, prose(times > 1 ? `${text.replace(/\.$/, '')} (${times} times)` : text)),
+        h('span', { class: 'details' }, details),
+        member ? h('small', {}, `reported by ${nodes.join(', ')}`) : null,
       );
     }),
   );

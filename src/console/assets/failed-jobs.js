@@ -1,55 +1,56 @@
 /** The card on the Consumers page that shows the errors and dead letters of worker pools, and retries the dead letters. */
+import { confirmFirst } from './actions.js';
+import { hrefOf } from './address.js';
 import { call } from './api.js';
-import { card, element, table } from './dom.js';
+import { button, card, row, table } from './dom.js';
 import { age, count, plural } from './format.js';
+import { h } from './preact.js';
 import { shorten } from './short-list.js';
 
-/** The pool whose button has been clicked once, and the result of the last retry. */
-let confirming = null;
-let status = '';
+const COLUMNS = ['Pool', 'Last error', ['When', 'number'], ['Dead letters', 'number'], 'Action'];
 
 /** Returns null if no pool has had a failure. */
 export function failuresCard(pools) {
   const failing = pools.filter(({ lastError, deadLetterChannel }) => lastError || deadLetterChannel);
   if (failing.length === 0) return null;
-  const heads = [['Pool'], ['Last error'], ['When', 'number'], ['Dead letters', 'number'], ['Action']];
   const { rows, more } = shorten(
     'failures',
     failing.toSorted((a, b) => b.deadLetters - a.deadLetters),
   );
-  return card('Failed jobs', element('span', { role: 'status' }, status), table(heads, rows.map(rowOf), ''), more);
+  return card('Failed jobs', null, table(COLUMNS, rows.map(rowOf)), more);
 }
 
-function rowOf({ channel, consumer, lastError, lastErrorAgeSeconds, deadLetters, deadLetterChannel }) {
-  const pool = JSON.stringify({ channel, consumer });
-  const isSure = confirming === pool;
-  return [
-    element('span', { class: 'mono' }, `${consumer} on ${channel}`),
-    element('span', { class: 'error-text' }, lastError ?? '–'),
+function rowOf(pool) {
+  const { channel, consumer, lastError, lastErrorAgeSeconds, deadLetters, deadLetterChannel } = pool;
+  return row(`${channel} ${consumer}`, [
+    h('span', { class: 'mono' }, `${consumer} on ${channel}`),
+    h('span', { class: 'error-text' }, lastError ?? '–'),
     lastError ? `${age(lastErrorAgeSeconds)} ago` : '–',
     deadLetterChannel
-      ? element(
+      ? h(
           'a',
-          { href: `#channels/${encodeURIComponent(deadLetterChannel)}`, class: deadLetters > 0 ? 'bad-text' : 'quiet' },
+          { href: hrefOf('channels', deadLetterChannel), class: deadLetters > 0 ? 'bad-text' : 'quiet' },
           count(deadLetters),
         )
       : '0',
-    element(
-      'button',
-      { type: 'button', class: 'small', 'data-retry': pool, 'data-sure': isSure, disabled: deadLetters === 0 },
-      isSure ? `Retry ${plural(deadLetters, 'job')}?` : 'Retry',
-    ),
-  ];
+    button('Retry', deadLetters === 0 ? null : () => retry(pool), { class: 'small' }),
+  ]);
 }
 
-/** The first click asks for confirmation, and the second one retries the pool's dead letters. */
-export async function retryClicked({ dataset: { retry: pool } }, refresh) {
-  confirming = confirming === pool ? null : pool;
-  if (confirming === null)
-    status = await call('consumers.retry', JSON.parse(pool), { signal: null }).then(
-      ({ retried, remaining }) =>
-        `Retried ${plural(retried, 'dead letter')}.${remaining ? ` The channel is full, so retry the other ${remaining} later.` : ''}`,
-      (error) => error.message,
-    );
-  refresh();
+function retry({ channel, consumer, deadLetters }) {
+  const target = `${consumer} on ${channel}`;
+  const run = async () => {
+    // The call has no timeout, because it takes time for each dead letter.
+    const { retried, remaining } = await call('consumers.retry', { channel, consumer }, { signal: null });
+    const text = `Retried ${plural(retried, 'dead letter')} of ${target}.`;
+    if (!remaining) return { tone: 'good', text };
+    return { tone: 'warn', text: `${text} The channel is full, so retry the other ${count(remaining)} later.` };
+  };
+  confirmFirst({
+    question: `Retry ${plural(deadLetters, 'dead letter')} of ${target}?`,
+    verb: 'Retry',
+    name: `Retrying the dead letters of ${target}`,
+    run,
+    ifUnknown: 'You can try again, because each dead letter is retried only once.',
+  });
 }

@@ -1,8 +1,9 @@
 /** The top of the Overview page: the cluster's current problems, and those of the last minutes with their time. */
 import { poolProblems } from './consumers.js';
-import { card, element, prose } from './dom.js';
+import { banner, card, prose } from './dom.js';
 import { age, plural, time } from './format.js';
 import { scriptProblems } from './lua.js';
+import { h } from './preact.js';
 import { storageProblems } from './storage.js';
 import { mesh, stateOf, toneOf } from './store.js';
 import { pairsOf } from './topology.js';
@@ -15,7 +16,7 @@ const MEMBERSHIP_EVENTS = ['dead', 'detour', 'gap'];
 /** Every cluster waits for its nodes when it starts. A wait that lasts is shown as a current problem. */
 const STARTUP_SECONDS = 60;
 
-/** Returns the banner that lists the current problems, or reports that all nodes are healthy. */
+/** Returns the banner that lists the current problems, or reports that all nodes are healthy. `pools` is a query. */
 export function currentProblems({ links, storage, pools, scripts }) {
   const unhealthy = mesh.living.filter((node) => toneOf(node) !== 'good');
   const died = mesh.gone.filter(({ state, gone }) => state === 'dead' && gone.ageSeconds * 1000 < RECENT_MS);
@@ -31,18 +32,14 @@ export function currentProblems({ links, storage, pools, scripts }) {
     ...mesh.living.flatMap(({ node, warnings = [] }) => warnings.map((text) => `${node}: ${text}.`)),
     ...storageProblems(storage),
     ...(copying.length > 0 ? ['Durable channels are being copied, so some may have fewer copies than usual.'] : []),
-    ...poolProblems(pools),
+    ...(pools.error ? [`The worker pools could not be checked: ${pools.error.message}`] : poolProblems(pools.data)),
     ...scriptProblems(scripts),
     ...pairsOf(links)
       .filter(({ through }) => through !== null)
       .map(({ a, b, through }) => `${a} and ${b} have no direct link; traffic is relayed by ${through}.`),
   ];
   const good = mesh.living.length === 1 ? '1 node, healthy.' : `${plural(mesh.living.length, 'node')}, all healthy.`;
-  return element(
-    'p',
-    { class: `health ${lines.length === 0 ? 'good' : died.length > 0 ? 'bad' : 'warn'}`, role: 'status' },
-    ...(lines.length === 0 ? [good] : lines.map((line) => element('span', {}, prose(line)))),
-  );
+  return lines.length === 0 ? banner('good', [good]) : banner(died.length > 0 ? 'bad' : 'warn', lines);
 }
 
 /** Returns a card with the crashes and warnings of the last minutes, or null if there were none. */
@@ -53,14 +50,14 @@ export function pastProblems(events) {
   const more = problems.length - MAX_PAST_PROBLEMS;
   return card(
     'Problems in the last 10 minutes',
-    element('a', { href: '#events' }, more > 0 ? `${more} more` : 'All events'),
-    element(
+    h('a', { href: '#events' }, more > 0 ? `${more} more` : 'All events'),
+    h(
       'ol',
       { class: 'past' },
       problems
         .slice(0, MAX_PAST_PROBLEMS)
         .map(({ at, text }) =>
-          element('li', {}, element('time', { datetime: at }, time(at)), element('span', {}, prose(text))),
+          h('li', { key: text }, h('time', { datetime: at }, time(at)), h('span', {}, prose(text))),
         ),
     ),
   );

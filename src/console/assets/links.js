@@ -1,13 +1,19 @@
 /** Links between the console's pages. */
-import { element } from './dom.js';
+import { hrefOf } from './address.js';
+import { h } from './preact.js';
+import { mesh } from './store.js';
 
-export const channelLink = (channel) =>
-  element('a', { href: `#channels/${encodeURIComponent(channel)}`, class: 'mono' }, channel);
+export const channelLink = (channel) => h('a', { href: hrefOf('channels', channel), class: 'mono' }, channel);
 
 /** `kind` is user, client or channel. The link fills in the form of the Trace page. */
-export const traceLink = (kind, value, text, attributes = {}) =>
-  element(
-    'a',
-    { href: `#trace/${kind}=${encodeURIComponent(value)}`, title: `Trace this ${kind}`, ...attributes },
-    text,
-  );
+export const traceLink = (kind, target, text, attributes = {}) =>
+  h('a', { href: hrefOf('trace', '', { kind, target }), title: `Trace this ${kind}`, ...attributes }, text);
+
+/**
+ * Returns the URL of another node's console, or null if it is unknown. The nodes' own addresses are of no use to a browser
+ * that reaches this node on another port, which means through a proxy or a port mapping.
+ */
+export function consoleUrlOf({ self, api }) {
+  const isDirect = mesh.living.some((node) => node.self && node.api.endsWith(`:${location.port}`));
+  return self || api === '' || !isDirect ? null : `//${api}/`;
+}

@@ -1,23 +1,25 @@
 /** The Lua page: each node's script versions, statistics, slow and suspended callbacks, deadlines, errors and queues. */
 import { listAll } from './api.js';
 import { slowLines, waitingLines } from './callback-lines.js';
-import { card, dot, draw, element, nodeName, table } from './dom.js';
+import { card, dot, nodeName, row, table } from './dom.js';
 import { age, bytes, count, plural, time } from './format.js';
 import { channelLink } from './links.js';
+import { cloneElement, h } from './preact.js';
+import { query, show } from './queries.js';
 import { queueCard } from './queues.js';
 
-export async function lua(root) {
-  const [scripts, queues] = await Promise.all([listAll('scripts.list', 'scripts'), queueCard()]);
+const loadScripts = () => listAll('scripts.list', 'scripts');
+
+export const lua = () => [h('h1', {}, 'Lua'), show(query(loadScripts), scriptCards), queueCard()];
+
+function scriptCards(scripts) {
   const groups = byScript(scripts);
   const routine = groups.filter(isRoutine);
-  draw(
-    root,
-    element('h1', {}, 'Lua'),
-    groups.filter((group) => !isRoutine(group)).map(scriptCard),
+  return [
+    groups.filter((group) => !isRoutine(group)).map((group) => cloneElement(scriptCard(group), { key: group.name })),
     routine.length > 0 ? card('Bundled scripts', 'No errors', routine.map(folded)) : null,
-    groups.length === 0 ? element('p', { class: 'empty' }, 'No listener has a script.') : null,
-    queues,
-  );
+    groups.length === 0 ? h('p', { class: 'empty' }, 'No listener has a script.') : null,
+  ];
 }
 
 /** Returns the problems of the Overview page. A node reports a script that does not load among its own warnings. */
@@ -75,15 +77,15 @@ function deadlineProblem({ map, overdue, oldest, problem }) {
 /** Shows a script as one line, which opens to its table. */
 function folded(group) {
   const callbacks = group.list.reduce((sum, one) => sum + one.callbacks, 0);
-  return element(
+  return h(
     'details',
-    { class: 'failure' },
-    element(
+    { key: group.name, class: 'failure' },
+    h(
       'summary',
       {},
       dot('good'),
-      element('span', { class: 'mono' }, group.name),
-      element('small', {}, `Version ${group.versions[0]}, ${plural(callbacks, 'callback')}`),
+      h('span', { class: 'mono' }, group.name),
+      h('small', {}, `Version ${group.versions[0]}, ${plural(callbacks, 'callback')}`),
     ),
     nodeTable(group),
     waitingLines(group.list),
@@ -103,7 +105,7 @@ function scriptCard(group) {
     name,
     versions.length === 1 ? `Version ${versions[0]} on all nodes` : `${versions.length} versions`,
     refusals(list),
-    problems.map((text) => element('p', { class: 'note' }, text)),
+    problems.map((text) => h('p', { class: 'note' }, text)),
     nodeTable(group),
     deadlines.length > 0 ? deadlineTable(deadlines) : null,
     slowLines(list),
@@ -120,22 +122,20 @@ function refusals(list) {
   const errors = new Set(list.flatMap(({ refused }) => refused ?? []));
   return [...errors].map((error) => {
     const nodes = [...new Set(list.filter(({ refused }) => refused === error).map(({ node }) => node))].join(', ');
-    return element(
+    return h(
       'p',
       { class: 'note bad' },
-      element('b', {}, `Script reload failed on ${nodes}; the previous version is still running.`),
+      h('b', {}, `Script reload failed on ${nodes}; the previous version is still running.`),
       ' Do not restart such a node until "lumesh config check" passes, because it cannot start with invalid files.',
-      element('pre', {}, error),
+      h('pre', {}, error),
     );
   });
 }
 
 function deadlineTable(deadlines) {
-  const rows = deadlines.map(({ map, total, overdue }) => [
-    channelLink(map),
-    count(total),
-    overdue > 0 ? element('span', { class: 'bad-text' }, count(overdue)) : '0',
-  ]);
+  const rows = deadlines.map(({ map, total, overdue }) =>
+    row(map, [channelLink(map), count(total), overdue > 0 ? h('span', { class: 'bad-text' }, count(overdue)) : '0']),
+  );
   return table(['Map', ['Deadlines', 'number'], ['Overdue', 'number']], rows);
 }
 
@@ -149,40 +149,42 @@ function nodeTable({ list, versions }) {
     ['Errors', 'number'],
     'Memory',
   ];
-  const rows = list.map((one) => [
-    nodeName(one.node),
-    [
-      element('span', { class: versions.length > 1 ? 'mono warn-text' : 'mono' }, one.version),
-      element(
-        'small',
-        {},
-        `loaded ${age(one.ageSeconds)} ago${one.reloads > 0 ? `, ${plural(one.reloads, 'reload')}` : ''}`,
-      ),
-    ],
-    count(one.callbacks),
-    count(one.waiting),
-    count(one.timers),
-    one.errors > 0 ? element('span', { class: 'bad-text' }, count(one.errors)) : '0',
-    [
-      element('progress', { max: one.memoryLimitBytes, value: one.memoryBytes, 'aria-hidden': 'true' }),
-      element('small', {}, `${bytes(one.memoryBytes)} of ${bytes(one.memoryLimitBytes)}`),
-    ],
-  ]);
+  const rows = list.map((one, i) =>
+    row(`${one.node} ${i}`, [
+      nodeName(one.node),
+      [
+        h('span', { class: versions.length > 1 ? 'mono warn-text' : 'mono' }, one.version),
+        h(
+          'small',
+          {},
+          `loaded ${age(one.ageSeconds)} ago${one.reloads > 0 ? `, ${plural(one.reloads, 'reload')}` : ''}`,
+        ),
+      ],
+      count(one.callbacks),
+      count(one.waiting),
+      count(one.timers),
+      one.errors > 0 ? h('span', { class: 'bad-text' }, count(one.errors)) : '0',
+      [
+        h('progress', { max: one.memoryLimitBytes, value: one.memoryBytes, 'aria-hidden': 'true' }),
+        h('small', {}, `${bytes(one.memoryBytes)} of ${bytes(one.memoryLimitBytes)}`),
+      ],
+    ]),
+  );
   return table(columns, rows);
 }
 
 function failure({ node, at, callback, error, occurrences: times }) {
   const [first, ...trace] = error.split('\n');
-  return element(
+  return h(
     'details',
-    { class: 'failure' },
-    element(
+    { key: `${node} ${callback} ${error}`, class: 'failure' },
+    h(
       'summary',
       {},
       dot('bad'),
-      element('span', { class: 'mono' }, first),
-      element('small', {}, `${callback} on ${node}, ${times > 1 ? `${count(times)} times, last ` : ''}at ${time(at)}`),
+      h('span', { class: 'mono' }, first),
+      h('small', {}, `${callback} on ${node}, ${times > 1 ? `${count(times)} times, last ` : ''}at ${time(at)}`),
     ),
-    element('pre', {}, trace.join('\n')),
+    h('pre', {}, trace.join('\n')),
   );
 }

@@ -1,18 +1,21 @@
 /** The Nodes page: each member's state, load and resource usage, and the round-trip times between members. */
 import { absentNodes } from './absent-nodes.js';
 import { listAll } from './api.js';
-import { card, dot, draw, element, nodeName, table } from './dom.js';
+import { card, dot, nodeName, row, table } from './dom.js';
 import { age, bytes, count, duration, rate } from './format.js';
+import { consoleUrlOf } from './links.js';
+import { h } from './preact.js';
+import { query, show } from './queries.js';
 import { mesh, shadeOf, stateOf, toneOf } from './store.js';
 
-export async function nodes(root) {
-  const [links, storage] = await Promise.all([listAll('links.list', 'links'), listAll('storage.status', 'nodes')]);
-  draw(
-    root,
-    element('h1', {}, 'Nodes'),
+const load = () => Promise.all([listAll('links.list', 'links'), listAll('storage.status', 'nodes')]);
+
+export function nodes() {
+  const view = ([links, storage]) => [
     card('Members', `${mesh.living.length} alive`, nodeTable(storage, false)),
     card('Round-trip times', 'Measured by the node in the first column', matrix(links)),
-  );
+  ];
+  return [h('h1', {}, 'Nodes'), show(query(load), view)];
 }
 
 /** `storage` has the items of `storage.status`. `brief` omits the diagnostic columns. */
@@ -30,20 +33,17 @@ export function nodeTable(storage, brief) {
     ...(brief ? [] : [['Loop delay', 'number'], ['Uptime', 'number'], 'Version', 'View']),
   ];
   const majority = commonDigest(list);
-  const rows = list.map((node) => ({
-    class: node.gone ? 'gone' : null,
-    cells: cells(node, brief, majority, slownessOf(node.node, storage)),
-  }));
+  const rows = list.map((node) =>
+    row(node.node, cells(node, brief, majority, slownessOf(node.node, storage)), { class: node.gone ? 'gone' : null }),
+  );
   const absent = absentNodes(storage).filter((name) => !list.some(({ node }) => node === name));
   return table(columns, [...rows, ...absent.map((name) => absentRow(name, columns))]);
 }
 
 function absentRow(name, columns) {
-  const state = element('span', { class: 'state' }, dot('bad'), 'down', element('small', {}, 'storage node'));
-  return {
-    class: 'gone',
-    cells: [element('span', { class: 'who' }, nodeName(name)), state, ...columns.slice(2).map(() => '–')],
-  };
+  const state = h('span', { class: 'state' }, dot('bad'), 'down', h('small', {}, 'storage node'));
+  const cells = [h('span', { class: 'who' }, nodeName(name)), state, ...columns.slice(2).map(() => '–')];
+  return row(name, cells, { class: 'gone' });
 }
 
 /** Returns a label for each kind of slowness that any node's storage report attributes to this node. */
@@ -57,24 +57,24 @@ function cells(node, brief, majority, slowness) {
   const { node: nodeId, self, gone, reasons, stats, connections, channels, zone, version, link } = node;
   const rates = mesh.rates.get(nodeId);
   const why = gone ? [`${age(gone.ageSeconds)} ago: ${gone.reason}`] : [...(reasons ?? []), ...slowness];
-  const state = element(
+  const state = h(
     'span',
     { class: 'state' },
     dot(toneOf(node) === 'good' && slowness.length > 0 ? 'warn' : toneOf(node)),
     stateOf(node),
-    why.map((text) => element('small', {}, text)),
+    why.map((text) => h('small', {}, text)),
   );
-  const name = element(
+  const name = h(
     'span',
     { class: 'who' },
-    element('i', { class: `shade ${shadeOf(nodeId)}`, 'aria-hidden': 'true' }),
+    h('i', { class: `shade ${shadeOf(nodeId)}`, 'aria-hidden': 'true' }),
     nodeName(nodeId),
-    self ? element('small', {}, 'this node') : null,
-    node.role === 'gateway' ? element('small', {}, 'gateway') : null,
-    self || gone || brief || node.api === ''
+    self ? h('small', {}, 'this node') : null,
+    node.role === 'gateway' ? h('small', {}, 'gateway') : null,
+    gone || brief || consoleUrlOf(node) === null
       ? null
-      : element('a', { href: `//${node.api}/`, class: 'quiet' }, node.api),
-    zone && !brief ? element('small', { class: 'zone' }, `zone ${zone}`) : null,
+      : h('a', { href: consoleUrlOf(node), class: 'quiet' }, node.api),
+    zone && !brief ? h('small', { class: 'zone' }, `zone ${zone}`) : null,
   );
   const figure = (value, show) => (value === undefined || value === null ? '–' : show(value));
   return [
@@ -102,7 +102,7 @@ function memoryOf(stats, brief) {
   if (!stats) return '–';
   const { memoryBytes, limits } = stats;
   if (brief || !limits) return bytes(memoryBytes);
-  const limit = (name, value) => element('small', {}, `${name} limit ${bytes(value).replace(' ', '\u00a0')}`);
+  const limit = (name, value) => h('small', {}, `${name} limit ${bytes(value).replace(' ', '\u00a0')}`);
   return [bytes(memoryBytes), limit('history', limits.historyBytes), limit('buffer', limits.bufferedBytes)];
 }
 
@@ -117,26 +117,26 @@ function commonDigest(list) {
 function viewOf(link, self, majority) {
   if (!link) return self ? 'local' : '–';
   if (link.digest === majority) return 'in sync';
-  return element('span', { class: 'warn-text' }, link.digest === '' ? 'unknown' : 'differs');
+  return h('span', { class: 'warn-text' }, link.digest === '' ? 'unknown' : 'differs');
 }
 
 function matrix(links) {
   const names = mesh.living.map(({ node }) => node);
-  if (names.length < 2) return element('p', { class: 'empty' }, 'No other node is running.');
+  if (names.length < 2) return h('p', { class: 'empty' }, 'No other node is running.');
   const found = new Map(links.map((link) => [`${link.from} ${link.to}`, link]));
   const cell = (from, to) => {
     const link = found.get(`${from} ${to}`);
     if (from === to || link === undefined) return '';
-    if (link.state !== 'open') return element('span', { class: 'bad-text' }, 'no link');
+    if (link.state !== 'open') return h('span', { class: 'bad-text' }, 'no link');
     const more = [
       link.through ? `via ${link.through}` : '',
       link.queueBytes > 0 ? `${bytes(link.queueBytes)} queued` : '',
       link.dropped > 0 ? `${count(link.dropped)} dropped` : '',
     ].filter(Boolean);
-    return [duration(link.roundTripMs), ...more.map((text) => element('small', { class: 'warn-text' }, text))];
+    return [duration(link.roundTripMs), ...more.map((text) => h('small', { class: 'warn-text' }, text))];
   };
   return table(
     ['From', ...names.map((name) => [name, name.length <= 20 ? 'number host nowrap' : 'number host'])],
-    names.map((from) => [element('span', { class: 'who' }, nodeName(from)), ...names.map((to) => cell(from, to))]),
+    names.map((from) => row(from, [h('span', { class: 'who' }, nodeName(from)), ...names.map((to) => cell(from, to))])),
   );
 }

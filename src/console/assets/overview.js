@@ -1,36 +1,43 @@
 /** The Overview page: a summary of the cluster's health and traffic. */
 import { call, listAll } from './api.js';
-import { balanceNote } from './balance.js';
+import { balanceAdvice } from './balance.js';
 import { chart } from './chart.js';
 import { listPools } from './consumers.js';
-import { card, draw, element, table } from './dom.js';
-import { eventRows } from './events.js';
+import { banner, card, row, table } from './dom.js';
+import { eventRows, loadEvents } from './events.js';
 import { count, rate } from './format.js';
 import { currentProblems, pastProblems, RECENT_MS } from './health.js';
 import { channelLink } from './links.js';
 import { nodeTable } from './nodes.js';
+import { h } from './preact.js';
+import { query, show } from './queries.js';
 import { refusalTable } from './refusals.js';
 import { topology } from './topology.js';
 
-export async function overview(root) {
-  const [links, traffic, events, storage, { refusals }, pools, balance, scripts] = await Promise.all([
+const load = () =>
+  Promise.all([
     listAll('links.list', 'links'),
     call('channels.traffic', { limit: 8 }).then(({ channels }) => channels),
-    call('events.list', { limit: 500 }).then(({ events }) => events),
+    loadEvents(),
     listAll('storage.status', 'nodes'),
     call('refusals.list', { limit: 5 }),
-    listPools(),
-    balanceNote(),
+    balanceAdvice(),
     listAll('scripts.list', 'scripts'),
   ]);
+
+export function overview() {
+  // The pools load separately, because they can be unavailable during an outage, when this page matters most.
+  const pools = query(listPools);
+  return [h('h1', {}, 'Overview'), show(query(load), (data) => view(data, pools))];
+}
+
+function view([links, traffic, events, storage, { refusals }, balance, scripts], pools) {
   const refused = refusals.filter(({ at }) => Date.parse(at) >= Date.now() - RECENT_MS);
-  draw(
-    root,
-    element('h1', {}, 'Overview'),
-    currentProblems({ links, storage, pools, scripts }),
-    balance,
+  return [
+    pools.state !== 'loading' && currentProblems({ links, storage, pools, scripts }),
+    balance && banner('warn', [balance]),
     pastProblems(events),
-    element(
+    h(
       'div',
       { class: 'tiles' },
       chart('Clients', 'connections', count),
@@ -38,26 +45,24 @@ export async function overview(root) {
       chart('Deliveries/s', 'deliveries', rate),
       chart('Drops/s', 'drops', rate),
     ),
-    element(
+    h(
       'div',
       { class: 'halves' },
       card('Links', 'Round-trip time between nodes', topology(links)),
       card('Busiest channels', 'Last 2 seconds', busiest(traffic)),
     ),
-    card('Nodes', element('a', { href: '#nodes' }, 'Details'), nodeTable(storage, true)),
+    card('Nodes', h('a', { href: '#nodes' }, 'Details'), nodeTable(storage, true)),
     refused.length > 0
-      ? card('Recent refusals', element('a', { href: '#refusals' }, 'All refusals'), refusalTable(refused))
+      ? card('Recent refusals', h('a', { href: '#refusals' }, 'All refusals'), refusalTable(refused))
       : null,
-    card('Recent events', element('a', { href: '#events' }, 'All events'), eventRows(events.slice(0, 8))),
-  );
+    card('Recent events', h('a', { href: '#events' }, 'All events'), eventRows(events.slice(0, 8))),
+  ];
 }
 
 function busiest(traffic) {
-  const rows = traffic.map(({ channel, publishesPerSecond, deliveriesPerSecond }) => [
-    channelLink(channel),
-    rate(publishesPerSecond),
-    rate(deliveriesPerSecond),
-  ]);
+  const rows = traffic.map(({ channel, publishesPerSecond, deliveriesPerSecond }) =>
+    row(channel, [channelLink(channel), rate(publishesPerSecond), rate(deliveriesPerSecond)]),
+  );
   const columns = ['Channel', ['Publishes/s', 'number'], ['Deliveries/s', 'number']];
   return table(columns, rows, 'No recent messages.');
 }

@@ -1,44 +1,60 @@
-/** The Back and Next buttons of a list whose pages are addressed by a cursor. */
-import { element } from './dom.js';
+// @ts-check
+/** The Back and Next buttons of a list. The address holds the cursors of all pages up to the current one. */
+import { address, setParams } from './address.js';
+import { button } from './dom.js';
 import { count } from './format.js';
+import { h } from './preact.js';
 
 const PHONE_ROWS = 15;
 
-/** Returns the number of rows to request. A phone shows each row as a tall block, so it gets shorter pages. */
+/**
+ * Returns the number of rows to request. A phone shows each row as a tall block, so it gets shorter pages.
+ * @param {number} rows
+ */
 export const pageSize = (rows) => (matchMedia('(max-width: 40rem)').matches ? PHONE_ROWS : rows);
 
-export class Pager {
-  /** The cursor of the current page, and those of the previous pages. */
-  after = '';
-  earlier = [];
+/**
+ * Returns the cursor of the current page, which is empty for the first one.
+ * @param {string} name The pager's parameter.
+ */
+export const cursorOf = (name) => address.params.getAll(name).at(-1) ?? '';
 
-  reset() {
-    this.after = '';
-    this.earlier = [];
-  }
+/**
+ * Returns the buttons, or null if there is only one page.
+ * @param {string} name
+ * @param {string | null} next The cursor of the next page.
+ */
+export function pager(name, next) {
+  const cursors = address.params.getAll(name);
+  if (next === null && cursors.length === 0) return null;
+  /** @param {string[]} to */
+  const turn =
+    (to) =>
+    (/** @type {{ currentTarget: Element }} */ { currentTarget }) => {
+      const card = currentTarget.closest('.card');
+      setParams({ [name]: to }, { isStep: true });
+      if (card !== null && card.getBoundingClientRect().top < 0) card.scrollIntoView();
+    };
+  // While a page loads, `next` is still that of the page before it.
+  const hasNext = next !== null && next !== cursors.at(-1);
+  return h(
+    'nav',
+    { class: 'pager', 'aria-label': 'Pages' },
+    button('Back', cursors.length > 0 ? turn(cursors.slice(0, -1)) : null),
+    h('span', { class: 'quiet' }, `Page ${count(cursors.length + 1)}`),
+    button('Next', hasNext ? turn([...cursors, next]) : null),
+  );
+}
 
-  /** Handles a click. Returns true if `target` is one of the buttons, and the page has therefore changed. */
-  turn({ dataset: { turn } }) {
-    if (turn === undefined) return false;
-    if (turn === 'back') this.after = this.earlier.pop() ?? '';
-    else {
-      this.earlier.push(this.after);
-      this.after = turn.slice(1);
-    }
-    return true;
-  }
-
-  /** Returns the buttons, or null if there is only one page. */
-  draw(next) {
-    if (next === null && this.earlier.length === 0) return null;
-    const turn = (text, to, off) => element('button', { type: 'button', 'data-turn': to, disabled: off }, text);
-    return element(
-      'nav',
-      { class: 'pager', 'aria-label': 'Pages' },
-      turn('Back', 'back', this.earlier.length === 0),
-      element('span', { class: 'quiet' }, `Page ${count(this.earlier.length + 1)}`),
-      // The ">" prefix distinguishes a channel named "back" from the Back button.
-      turn('Next', `>${next}`, next === null),
-    );
-  }
+/**
+ * Pages a list that the browser holds in full.
+ * @template T
+ * @param {string} name
+ * @param {T[]} all
+ * @param {number} rows
+ */
+export function pageOf(name, all, rows) {
+  const start = Math.max(0, Number.parseInt(cursorOf(name), 10) || 0);
+  const end = start + pageSize(rows);
+  return { items: all.slice(start, end), pages: pager(name, end < all.length ? String(end) : null) };
 }

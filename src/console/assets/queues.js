@@ -1,22 +1,29 @@
 /** The card of the Lua page that shows the values that scripts pushed with mix.queue. */
 import { listAll } from './api.js';
-import { card, element, table } from './dom.js';
+import { card, row, table } from './dom.js';
 import { age, count } from './format.js';
+import { h } from './preact.js';
+import { query, show } from './queries.js';
 
 const OLD_SECONDS = 30;
 
-export async function queueCard() {
-  const list = await listAll('queues.list', 'queues');
+const loadQueues = () => listAll('queues.list', 'queues');
+
+export const queueCard = () => show(query(loadQueues), cardOf, { title: 'Script queues' });
+
+function cardOf(list) {
   const rows = list
-    .sort((a, b) => b.waiting - a.waiting)
-    .map(({ node, topic, waiting, oldestAgeSeconds: seconds, unacknowledged, readers }) => [
-      element('span', { class: 'mono' }, topic),
-      node,
-      count(waiting),
-      waiting === 0 ? '–' : element('span', { class: seconds > OLD_SECONDS ? 'warn-text' : null }, age(seconds)),
-      count(unacknowledged),
-      readers === 0 && waiting > 0 ? element('span', { class: 'bad-text' }, 'none') : count(readers),
-    ]);
+    .toSorted((a, b) => b.waiting - a.waiting)
+    .map(({ node, topic, waiting, oldestAgeSeconds: seconds, unacknowledged, readers }) =>
+      row(`${node} ${topic}`, [
+        h('span', { class: 'mono' }, topic),
+        node,
+        count(waiting),
+        waiting === 0 ? '–' : h('span', { class: seconds > OLD_SECONDS ? 'warn-text' : null }, age(seconds)),
+        count(unacknowledged),
+        readers === 0 && waiting > 0 ? h('span', { class: 'bad-text' }, 'none') : count(readers),
+      ]),
+    );
   const columns = [
     'Topic',
     'Node',
@@ -27,7 +34,7 @@ export async function queueCard() {
   ];
   const about = [
     'Unread values from mix.queue.push. Job queues are under ',
-    element('a', { href: '#consumers' }, 'Consumers'),
+    h('a', { href: '#consumers' }, 'Consumers'),
   ];
   return card(
     'Script queues',

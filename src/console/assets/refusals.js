@@ -1,12 +1,15 @@
 /** The page of refused client requests and of dropped messages and connections, with their reasons. */
 import { call } from './api.js';
-import { card, draw, element, filterForm, table } from './dom.js';
-import { dropCards } from './drops.js';
+import { card, row, table } from './dom.js';
+import { dropCards, loadDropReasons } from './drops.js';
+import { filterForm, filtersOf } from './fields.js';
 import { count, time } from './format.js';
 import { channelLink, traceLink } from './links.js';
+import { h } from './preact.js';
+import { query, show } from './queries.js';
 
 const MAX_REFUSALS = 200;
-const filters = { user: '', channel: '' };
+const FIELDS = { user: 'User', channel: 'Channel' };
 
 const ACTIONS = { token: 'Token', connect: 'Connection', subscribe: 'Subscribe', publish: 'Publish' };
 const MEANINGS = {
@@ -27,60 +30,60 @@ const MEANINGS = {
   unavailable: 'The cluster could not complete the request.',
 };
 
-export async function refusals(root) {
-  root.onsubmit ??= (event) => event.preventDefault();
-  root.oninput ??= ({ target }) => {
-    filters[target.name] = target.value.trim();
-    refusals(root).catch(() => {});
-  };
-  const query = { ...filters };
-  const list = await call('refusals.list', { ...query, limit: MAX_REFUSALS });
-  const [unexpectedDrops, routineDrops] = await dropCards();
-  if (query.user !== filters.user || query.channel !== filters.channel) return;
+const load = (filters) => call('refusals.list', { ...filters, limit: MAX_REFUSALS });
+
+export function refusals() {
+  const filters = filtersOf(FIELDS);
+  const list = query(load, filters);
+  const reasons = query(loadDropReasons, null, { isPolled: false });
   const empty =
     filters.user === ''
       ? 'No matching refusals.'
       : 'No matching refusals. A token that is missing or has a wrong signature is listed without a user.';
-  draw(
-    root,
-    element('h1', {}, 'Refusals and drops'),
-    unexpectedDrops,
-    card('Refused client requests', 'Since each node started', refusalTotals(list.totals)),
-    filterForm({ user: 'User', channel: 'Channel' }, filters),
+  const totals = ({ totals }) => card('Refused client requests', 'Since each node started', refusalTotals(totals));
+  const recent = ({ refusals, unconfirmed }) =>
     card(
       'Recent refusals',
-      list.unconfirmed.length > 0 ? `No data from ${list.unconfirmed.join(', ')}` : 'Newest first',
-      refusalTable(list.refusals, empty),
-    ),
-    routineDrops,
-  );
+      unconfirmed.length > 0 ? `No data from ${unconfirmed.join(', ')}` : 'Newest first',
+      refusalTable(refusals, empty),
+    );
+  return [
+    h('h1', {}, 'Refusals and drops'),
+    show(reasons, (all) => dropCards(all)[0]),
+    list.data ? show({ ...list, error: null }, totals) : null,
+    filterForm(FIELDS),
+    show(list, recent, { title: 'Recent refusals' }),
+    reasons.data ? dropCards(reasons.data)[1] : null,
+  ];
 }
 
 const kindOf = ({ action, reason }) => [
-  element('b', {}, ACTIONS[action] ?? action),
-  element('small', {}, reason.replaceAll('_', ' ')),
+  h('b', {}, ACTIONS[action] ?? action),
+  h('small', {}, reason.replaceAll('_', ' ')),
 ];
 
 export function refusalTable(list, empty) {
   const rows = list.map((refusal) => {
     const { at, node, user, address, channel, text, occurrences } = refusal;
-    return [
-      [element('time', { datetime: at, title: at }, time(at)), element('small', {}, node)],
+    return row(JSON.stringify([node, user, address, channel, text]), [
+      [h('time', { datetime: at, title: at }, time(at)), h('small', {}, node)],
       kindOf(refusal),
-      [user === '' ? null : traceLink('user', user, user), element('small', {}, address)],
+      [user === '' ? null : traceLink('user', user, user), h('small', {}, address)],
       channel === '' ? '–' : channelLink(channel),
-      element('span', { class: 'wrap' }, text),
+      h('span', { class: 'wrap' }, text),
       count(occurrences),
-    ];
+    ]);
   });
   return table(['Time', 'Refused', 'User', 'Channel', 'Explanation', ['Times', 'number']], rows, empty);
 }
 
 function refusalTotals(totals) {
-  const rows = totals.map((total) => [
-    kindOf(total),
-    count(total.count),
-    element('span', { class: 'wrap' }, MEANINGS[total.reason] ?? ''),
-  ]);
+  const rows = totals.map((total) =>
+    row(`${total.action} ${total.reason}`, [
+      kindOf(total),
+      count(total.count),
+      h('span', { class: 'wrap' }, MEANINGS[total.reason] ?? ''),
+    ]),
+  );
   return table(['Refused', ['Count', 'number'], 'Meaning'], rows, 'No client has been refused.');
 }

@@ -4,7 +4,6 @@
  */
 import { listAll } from './api.js';
 
-export const POLL_INTERVAL_MS = 2000;
 /** The longest time span of a chart. */
 export const CHART_SPAN_MS = 900_000;
 /** This is half the interval of the nodes' samples, so that the chart omits none of them. */

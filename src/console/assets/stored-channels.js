@@ -1,8 +1,11 @@
 /** The paginated tables of stored channels and streams on the Storage page. */
 import { call } from './api.js';
-import { card, element, table } from './dom.js';
+import { card, row, table } from './dom.js';
 import { age, bytes, count, plural } from './format.js';
-import { Pager, pageSize } from './pager.js';
+import { channelLink } from './links.js';
+import { cursorOf, pager, pageSize } from './pager.js';
+import { h } from './preact.js';
+import { query, show } from './queries.js';
 
 const PAGE = 50;
 const COLUMNS = [
@@ -24,56 +27,47 @@ const STREAM_COLUMNS = [
 /** A stream is stored as a channel whose name has this prefix. All such names sort before `AFTER_STREAMS`. */
 const STREAM_PREFIX = 'stream ';
 const AFTER_STREAMS = 'stream \u{10ffff}';
-const pager = new Pager();
-const streamPager = new Pager();
 
 const isStream = (name) => name?.startsWith(STREAM_PREFIX) ?? false;
-const list = (after) => call('storage.channels', { cursor: after, limit: pageSize(PAGE) });
+const loadChannels = (params) => call('storage.channels', params);
+const loadStreams = (params) => call('storage.channels', params);
 
-/** Resolves with the cards, or with null if the user has turned a page meanwhile. `redraw` loads the page again. */
-export async function storedChannels(root, redraw) {
-  const [after, streamsAfter] = [pager.after, streamPager.after];
-  const [{ channels, nextCursor: next, matching }, streamPage] = await Promise.all([
-    list(after),
-    list(streamsAfter || STREAM_PREFIX),
-  ]);
-  if (after !== pager.after || streamsAfter !== streamPager.after) return null;
-  root.onclick ??= ({ target }) => {
-    if ((target.closest('.streams') ? streamPager : pager).turn(target)) redraw().catch(() => {});
-  };
-  const silent = Object.keys(matching).filter((node) => matching[node] === null);
-  const rows = channels.filter(({ channel }) => !isStream(channel)).map(cells);
+export function storedChannels() {
+  const limit = pageSize(PAGE);
   return [
-    card(
-      'Stored channels',
-      silent.length === 0 ? null : `Not included: ${silent.join(', ')}`,
-      table(COLUMNS, rows, next === null ? 'No channels are stored.' : 'No channels on this page.'),
-      pager.draw(isStream(next) ? AFTER_STREAMS : next),
-    ),
-    streamsCard(streamPage),
+    show(query(loadChannels, { cursor: cursorOf('after'), limit }), channelsCard, { title: 'Stored channels' }),
+    show(query(loadStreams, { cursor: cursorOf('streams') || STREAM_PREFIX, limit }), streamsCard, {
+      title: 'Streams',
+    }),
   ];
+}
+
+function channelsCard({ channels, nextCursor: next, matching }) {
+  const silent = Object.keys(matching).filter((node) => matching[node] === null);
+  const rows = channels.filter(({ channel }) => !isStream(channel)).map(rowOf);
+  const isWhole = next === null && cursorOf('after') === '' && silent.length === 0;
+  return card(
+    'Stored channels',
+    silent.length === 0 ? null : `Not included: ${silent.join(', ')}`,
+    table(COLUMNS, rows, isWhole ? 'No channels are stored.' : 'No channels on this page.'),
+    pager('after', isStream(next) ? AFTER_STREAMS : next),
+  );
 }
 
 /** Returns null if there are no streams. A deleted stream leaves an empty channel for a while, which is not shown. */
 function streamsCard({ channels, nextCursor: next }) {
-  const rows = channels.filter(({ channel, messages }) => isStream(channel) && messages > 0).map(cells);
-  const pages = streamPager.draw(isStream(next) ? next : null);
+  const rows = channels.filter(({ channel, messages }) => isStream(channel) && messages > 0).map(rowOf);
+  const pages = pager('streams', isStream(next) ? next : null);
   if (rows.length === 0 && pages === null) return null;
-  const streams = card('Streams', null, table(STREAM_COLUMNS, rows, 'No streams on this page.'), pages);
-  streams.classList.add('streams');
-  return streams;
+  return card('Streams', null, table(STREAM_COLUMNS, rows, 'No streams on this page.'), pages);
 }
 
-function cells({ channel, map, messages, bytes: size, oldestAgeSeconds, newestAgeSeconds, replicas }) {
-  return [
-    isStream(channel)
-      ? element('span', { class: 'mono' }, channel.slice(STREAM_PREFIX.length))
-      : element('a', { href: `#channels/${encodeURIComponent(channel)}`, class: 'mono' }, channel),
-    map
-      ? element('span', {}, 'Map', element('small', {}, plural(messages, 'log entry', 'log entries')))
-      : count(messages),
+function rowOf({ channel, map, messages, bytes: size, oldestAgeSeconds, newestAgeSeconds, replicas }) {
+  return row(channel, [
+    isStream(channel) ? h('span', { class: 'mono' }, channel.slice(STREAM_PREFIX.length)) : channelLink(channel),
+    map ? h('span', {}, 'Map', h('small', {}, plural(messages, 'log entry', 'log entries'))) : count(messages),
     bytes(size),
     ...[oldestAgeSeconds, newestAgeSeconds].map((seconds) => (seconds === null ? '–' : age(seconds))),
     count(replicas),
-  ];
+  ]);
 }

@@ -1,7 +1,8 @@
 /** Draws the cluster topology with the round-trip time of each link. */
-import { drawing, element } from './dom.js';
+
 import { duration, plural } from './format.js';
 import { shortLabels } from './node-labels.js';
+import { h } from './preact.js';
 import { mesh, stateOf, toneOf } from './store.js';
 
 const HEIGHT = 290;
@@ -71,10 +72,10 @@ export function topology(links) {
   const pairs = pairsOf(links).filter(({ a, b }) => places.has(a) && places.has(b));
   const shown = nodes.length > ALL_LINKS ? pairs.filter(({ tone }) => tone !== 'good') : pairs;
   const label = `${nodes.length} nodes, ${pairs.filter(({ tone }) => tone === 'bad').length} broken links`;
-  return element(
+  return h(
     'div',
     { class: 'topology' },
-    drawing(
+    h(
       'svg',
       { viewBox: `0 0 ${layout.width} ${HEIGHT}`, 'font-size': layout.fontSize, role: 'img', 'aria-label': label },
       shown.map((pair) => linkOf(pair, places, nodes.length)),
@@ -107,17 +108,13 @@ function linkOf({ a, b, tone, ms, through }, places, all) {
   const at = crossesCenter ? 0.28 : 0.5;
   const text =
     all <= LABELLED || tone !== 'good'
-      ? drawing(
-          'text',
-          { x: from.x + (to.x - from.x) * at, y: from.y + (to.y - from.y) * at + 4, class: 'mark' },
-          caption,
-        )
+      ? h('text', { x: from.x + (to.x - from.x) * at, y: from.y + (to.y - from.y) * at + 4, class: 'mark' }, caption)
       : null;
-  return drawing(
+  return h(
     'g',
-    { class: `link ${tone}` },
-    drawing('title', {}, title),
-    drawing('line', { x1: from.x, y1: from.y, x2: to.x, y2: to.y }),
+    { key: `${a} ${b}`, class: `link ${tone}` },
+    h('title', {}, title),
+    h('line', { x1: from.x, y1: from.y, x2: to.x, y2: to.y }),
     text,
   );
 }
@@ -128,14 +125,14 @@ function nodeOf(node, { x, y, side, down, label }, all) {
   const beside = anchor === 'start' ? LABEL_GAP : anchor === 'end' ? -LABEL_GAP : 0;
   const below = anchor === 'middle' ? (down ? 28 : -31) : -1;
   const caption = node.gone ? stateOf(node) : plural(connections ?? 0, 'client');
-  return drawing(
+  return h(
     'g',
-    { class: `node ${toneOf(node)}${self ? ' self' : ''}` },
-    drawing('title', {}, `${nodeId}: ${stateOf(node)}`),
-    drawing('circle', { cx: x, cy: y, r: all > ALL_LINKS ? 5 : 9 }),
-    drawing('text', { x: x + beside, y: y + below, 'text-anchor': anchor, class: 'name' }, label),
+    { key: nodeId, class: `node ${toneOf(node)}${self ? ' self' : ''}` },
+    h('title', {}, `${nodeId}: ${stateOf(node)}`),
+    h('circle', { cx: x, cy: y, r: all > ALL_LINKS ? 5 : 9 }),
+    h('text', { x: x + beside, y: y + below, 'text-anchor': anchor, class: 'name' }, label),
     all > ALL_LINKS
       ? null
-      : drawing('text', { x: x + beside, y: y + below + 15, 'text-anchor': anchor, class: 'caption' }, caption),
+      : h('text', { x: x + beside, y: y + below + 15, 'text-anchor': anchor, class: 'caption' }, caption),
   );
 }

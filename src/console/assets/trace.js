@@ -2,145 +2,127 @@
  * The Trace page: follows one user, client or channel on all nodes. The trace keeps running on other pages, and stops
  * when the tab closes.
  */
+import { perform } from './actions.js';
+import { address, param, setParams } from './address.js';
 import { call } from './api.js';
-import { byId, card, dot, draw, element, table } from './dom.js';
+import { button, card, dot, form, row, table } from './dom.js';
+import { checkbox, choiceOf, selectField, textField } from './fields.js';
 import { age, day, plural, preciseTime } from './format.js';
 import { channelLink } from './links.js';
+import { h } from './preact.js';
+import { noteError } from './queries.js';
+import { redraw } from './screen.js';
 
 /** Maximum number of messages, of guesses, and of other events on the page. The oldest are removed first. */
 const MAX_EVENTS = 250;
 const READ_INTERVAL_MS = 500;
 const KINDS = { user: 'User', client: 'Client ID', channel: 'Channel' };
-const PERIODS = [
-  [1800, 'Last 30 minutes'],
-  [10_800, 'Last 3 hours'],
-  [86_400, 'Last 24 hours'],
-  [0, 'Live only'],
-];
+const PERIODS = { '30m': 'Last 30 minutes', '3h': 'Last 3 hours', '24h': 'Last 24 hours', live: 'Live only' };
+const PERIOD_SECONDS = { '30m': 1800, '3h': 10_800, '24h': 86_400 };
 const COLUMNS = ['Time', 'Event', 'Client', 'Channel', 'Details'];
 
-/** The latest trace as { id, name, after, events, past, omitted }. `after` is null once it has ended. */
+/** The latest trace as { id, name, after, events, past, notes, omitted, status }. `after` is null once it has ended. */
 let current = null;
-const isRunning = () => current !== null && current.after !== null;
+/** Events have no ID, so they are numbered for the keys of their rows. */
+let lastKey = 0;
 
-/** `preset` is a target from another page's link, such as `user=1001`. */
-export async function trace(root, preset, isNew) {
-  if (root.childElementCount === 0) build(root);
-  const [kind, value] = preset.split(/=(.*)/s);
-  if (!isNew || !Object.hasOwn(KINDS, kind)) return;
-  byId('trace-kind').value = kind;
-  byId('trace-target').value = value ?? '';
-}
+const isRunning = (trace) => trace !== null && trace.after !== null;
+const newestFirst = (events) => events.map((event) => ({ ...event, key: ++lastKey })).reverse();
 
-function build(root) {
-  const kinds = Object.entries(KINDS).map(([value, text]) => element('option', { value }, text));
-  const form = element(
-    'form',
-    { class: 'trace-form' },
-    element('select', { id: 'trace-kind', 'aria-label': 'Kind of target' }, kinds),
-    element('input', {
-      id: 'trace-target',
-      'aria-label': 'Target',
-      autocomplete: 'off',
-      spellcheck: 'false',
-      required: true,
-    }),
-    element(
-      'select',
-      { id: 'trace-since', 'aria-label': 'Past events' },
-      PERIODS.map(([value, text]) => element('option', { value: String(value) }, text)),
-    ),
-    element('button', { class: 'main' }, 'Start'),
-    element('button', { id: 'trace-stop', type: 'button', disabled: true }, 'Stop'),
-  );
-  const showMessages = element(
-    'label',
-    { class: 'choice' },
-    element('input', { type: 'checkbox', id: 'trace-messages', checked: true }),
-    'Show messages',
-  );
-  root.append(
-    element('h1', {}, 'Trace'),
+// The trace also ends by itself, so a failure needs no handling.
+addEventListener('pagehide', () => stop(current).catch(noteError));
+
+export function trace() {
+  const { text, tone } = current?.status ?? { text: 'Not tracing.', tone: 'quiet' };
+  const [reach, ...gaps] = current?.notes ?? [];
+  const stopCurrent = () => perform({ name: 'Stopping the trace', run: () => stop(current) });
+  return [
+    h('h1', {}, 'Trace'),
     card(
       'Target',
       'Tokens and message data are never shown',
-      form,
-      element('p', { id: 'trace-state', role: 'status' }),
-      element('div', { id: 'trace-notes', class: 'quiet' }),
+      form(
+        { class: 'trace-form' },
+        () => perform({ name: 'Starting the trace', run: start }),
+        selectField('kind', 'Kind of target', KINDS),
+        textField('target', { id: 'trace-target', 'aria-label': 'Target', required: true }),
+        selectField('since', 'Past events', PERIODS),
+        h('button', { class: 'main' }, 'Start'),
+        button('Stop', isRunning(current) ? stopCurrent : null),
+      ),
+      h('p', { id: 'trace-state', class: tone, role: 'status' }, text),
+      reach &&
+        h(
+          'div',
+          { id: 'trace-notes', class: 'quiet' },
+          h('p', {}, reach),
+          h(
+            'ul',
+            {},
+            gaps.map((gap) => h('li', {}, gap)),
+          ),
+        ),
     ),
-    card('Events', showMessages, element('div', { id: 'trace-events' })),
-  );
-  setStatus('Not tracing.');
-  drawEvents();
-  showMessages.addEventListener('change', drawEvents);
-  form.addEventListener('submit', start);
-  byId('trace-stop').addEventListener('click', stop);
-  addEventListener('pagehide', stop);
+    eventsCard(),
+  ];
 }
 
-async function start(event) {
-  event.preventDefault();
-  const [kind, value] = [byId('trace-kind').value, byId('trace-target').value.trim()];
-  const button = event.target.querySelector('button');
-  button.disabled = true;
-  try {
-    await stop();
-    const sinceSeconds = Number(byId('trace-since').value) || undefined;
-    const { id, past } = await call('traces.start', { [kind]: value, sinceSeconds });
-    current = { id, name: `${kind} ${value}`, after: '', events: [], past: past?.events.reverse() ?? [], omitted: 0 };
-    drawNotes(past?.notes ?? []);
-    drawEvents();
-    read(current);
-  } catch (error) {
-    setStatus(error.message, 'bad-text');
-  } finally {
-    button.disabled = false;
+async function start() {
+  const [kind, target] = [choiceOf('kind', KINDS), param('target').trim()];
+  const sinceSeconds = PERIOD_SECONDS[choiceOf('since', PERIODS)];
+  const replaced = current;
+  current = null;
+  redraw();
+  await stop(replaced).catch(noteError);
+  const { id, past } = await call('traces.start', { [kind]: target, sinceSeconds });
+  current = {
+    id,
+    name: `${kind} ${target}`,
+    after: '',
+    events: [],
+    past: newestFirst(past?.events ?? []),
+    notes: past?.notes ?? [],
+    omitted: 0,
+    status: { text: 'Starting…', tone: 'quiet' },
+  };
+  read(current);
+  return null;
+}
+
+async function stop(trace) {
+  if (isRunning(trace)) await call('traces.stop', { id: trace.id }, { keepalive: true });
+  return null;
+}
+
+async function read(trace) {
+  while (trace === current && isRunning(trace)) {
+    try {
+      accept(trace, await call('traces.read', { id: trace.id, cursor: trace.after }));
+    } catch (error) {
+      noteError(error);
+      // The other nodes keep tracing while this one is down or busy.
+      if (!error.isTemporary) trace.after = null;
+      trace.status = { text: isRunning(trace) ? `${error.message} Retrying…` : error.message, tone: 'bad-text' };
+    }
+    if (address.page === 'trace') redraw();
+    await new Promise((resolve) => setTimeout(resolve, READ_INTERVAL_MS));
   }
 }
 
-function drawNotes([reach, ...gaps]) {
-  const list = element(
-    'ul',
-    {},
-    gaps.map((gap) => element('li', {}, gap)),
-  );
-  draw(byId('trace-notes'), reach === undefined ? [] : [element('p', {}, reach), list]);
-}
-
-/** A failure needs no handling, because the trace also ends automatically. */
-async function stop() {
-  if (isRunning()) await call('traces.stop', { id: current.id }, { keepalive: true }).catch(() => {});
-}
-
-async function read(mine) {
-  const result = await call('traces.read', { id: mine.id, cursor: mine.after }).catch((error) => ({ error }));
-  if (current !== mine) return;
-  if (result.error === undefined) accept(result);
-  else {
-    // The other nodes keep tracing while this one is down or busy. Other errors are permanent.
-    const { status, message } = result.error;
-    if (status !== 0 && status !== 429 && status < 500) mine.after = null;
-    setStatus(isRunning() ? `${message} Retrying …` : message, 'bad-text');
-  }
-  byId('trace-stop').disabled = !isRunning();
-  if (isRunning()) setTimeout(() => read(mine), READ_INTERVAL_MS);
-}
-
-function accept({ events, omitted, omittedGuesses, nextCursor: next, remainingSeconds: seconds, unconfirmed }) {
-  current.after = next;
-  current.omitted += omitted;
+function accept(trace, { events, omitted, omittedGuesses, nextCursor: next, remainingSeconds: seconds, unconfirmed }) {
+  trace.after = next;
+  trace.omitted += omitted;
   const counts = { messages: 0, guesses: 0, others: 0 };
-  current.events = [...events.reverse(), ...current.events].filter((event) => ++counts[groupOf(event)] <= MAX_EVENTS);
+  trace.events = [...newestFirst(events), ...trace.events].filter((event) => ++counts[groupOf(event)] <= MAX_EVENTS);
   const notes = [
-    next === null ? `The trace of ${current.name} has ended.` : `Tracing ${current.name} for another ${age(seconds)}.`,
-    current.omitted > 0
-      ? `${plural(current.omitted, 'event')} omitted, because they occurred faster than a trace can record them.`
+    next === null ? `The trace of ${trace.name} has ended.` : `Tracing ${trace.name} for another ${age(seconds)}.`,
+    trace.omitted > 0
+      ? `${plural(trace.omitted, 'event')} omitted, because they occurred faster than a trace can record them.`
       : '',
     omittedGuesses > 0 ? `${plural(omittedGuesses, 'guessed event')} omitted.` : '',
     unconfirmed.length > 0 ? `No data from ${unconfirmed.join(', ')}.` : '',
   ];
-  setStatus(notes.join(' ').trim(), unconfirmed.length > 0 ? 'warn-text' : 'quiet');
-  if (events.length > 0) drawEvents();
+  trace.status = { text: notes.filter(Boolean).join(' '), tone: unconfirmed.length > 0 ? 'warn-text' : 'quiet' };
 }
 
 function groupOf(event) {
@@ -151,29 +133,30 @@ function groupOf(event) {
 /** Returns true for a publish or a successful delivery. These are far more frequent than the other events. */
 const isMessage = ({ event, reason }) => (event === 'publish' || event === 'delivery') && reason === '';
 
-function setStatus(text, tone = 'quiet') {
-  draw(byId('trace-state'), text);
-  byId('trace-state').className = tone;
-}
-
-function drawEvents() {
+/** The title names the trace's target, because the form can already name another one. */
+function eventsCard() {
+  const showsMessages = param('messages') !== 'hidden';
   const empty =
     current === null ? 'Start a trace to see its events.' : 'No events yet, and no matching connection is open.';
   const all = current === null ? [] : [...current.events, ...current.past];
-  const shown = all.filter((event) => byId('trace-messages').checked || !isMessage(event));
-  draw(byId('trace-events'), table(COLUMNS, shown.map(rowOf), all.length > 0 ? 'No other events.' : empty));
+  const shown = all.filter((event) => showsMessages || !isMessage(event));
+  return card(
+    current === null ? 'Events' : `Events of ${current.name}`,
+    checkbox('Show messages', showsMessages, (on) => setParams({ messages: on ? '' : 'hidden' })),
+    h('div', { id: 'trace-events' }, table(COLUMNS, shown.map(rowOf), all.length > 0 ? 'No other events.' : empty)),
+  );
 }
 
-function rowOf({ at, node, event, client, user, channel, reason, text, guess }) {
+function rowOf({ key, at, node, event, client, user, channel, reason, text, guess }) {
   const origin = day(at) === day(Date.now()) ? node : `${day(at)}, ${node}`;
-  const state = element('span', { class: 'state' }, dot(toneOf(event, reason)), event);
-  return [
-    [element('time', { datetime: at, title: at }, preciseTime(at)), element('small', {}, origin)],
-    guess ? [state, element('small', { title: 'This event may not concern the target.' }, 'guess')] : state,
-    client === '' && user === '' ? '–' : [element('b', {}, user), element('small', { class: 'mono' }, client)],
+  const state = h('span', { class: 'state' }, dot(toneOf(event, reason)), event);
+  return row(key, [
+    [h('time', { datetime: at, title: at }, preciseTime(at)), h('small', {}, origin)],
+    guess ? [state, h('small', { title: 'This event may not concern the target.' }, 'guess')] : state,
+    client === '' && user === '' ? '–' : [h('b', {}, user), h('small', { class: 'mono' }, client)],
     channel === '' ? '–' : channelLink(channel),
-    element('span', { class: 'wrap' }, text),
-  ];
+    h('span', { class: 'wrap' }, text),
+  ]);
 }
 
 function toneOf(event, reason) {

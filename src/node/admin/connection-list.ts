@@ -46,6 +46,8 @@ interface CloseRequest {
 
 /** Maximum number of channel names reported per connection. `subscriptions` has the full count. */
 const MAX_LISTED_CHANNELS = 5;
+/** The same for a query by client ID. This many names of any length fit into a frame of the default size. */
+const MAX_CHANNELS_OF_ONE = 10_000;
 
 /** Orders client IDs numerically. They are decimal strings, so length is compared first. */
 const byId = (a: { readonly id: string }, b: { readonly id: string }): number =>
@@ -61,8 +63,13 @@ export function listConnections(mesh: Mesh, clients: Clients): Admin['connection
       matching++;
       if (query.after === '' || byId(connection, after) > 0) page.offer(connection);
     };
+    const maxChannels = query.id === '' ? MAX_LISTED_CHANNELS : MAX_CHANNELS_OF_ONE;
     find(mesh, clients, query, visit, () =>
-      reply({ rows: page.items().map((candidate) => reportOf(mesh, candidate)), matching, more: page.truncated }),
+      reply({
+        rows: page.items().map((candidate) => reportOf(mesh, candidate, maxChannels)),
+        matching,
+        more: page.truncated,
+      }),
     );
   });
   return ({ client: id, cursor: after, ...query }, done) =>
@@ -135,7 +142,7 @@ function find(
   forEachBatched([...subscribers], (candidate: Subscriber) => visit(clients.connection(candidate.id)), done);
 }
 
-function reportOf(mesh: Mesh, connection: Connection): ConnectionReport {
+function reportOf(mesh: Mesh, connection: Connection, maxChannels: number): ConnectionReport {
   const { id, user, protocol, remoteAddress, bufferedBytes, ageSeconds } = connection;
   const names = mesh.subscriptions.channelsOf(connection);
   return {
@@ -151,6 +158,6 @@ function reportOf(mesh: Mesh, connection: Connection): ConnectionReport {
     waitingBytes: bufferedBytes,
     subscriptions: names.length,
     // The internal name of a pattern starts with a space (core/channels/pattern.ts).
-    channels: names.slice(0, MAX_LISTED_CHANNELS).map((name) => name.trimStart()),
+    channels: names.slice(0, maxChannels).map((name) => name.trimStart()),
   };
 }

@@ -17,8 +17,7 @@ const HISTORY_RULES = [{ channels: ['stored.*'], presence: true }];
 /** The other profiles have a subscribe timeout that 10,000 concurrent subscribes can exceed on a busy machine. */
 const PROFILE = 'wan';
 /** A browser expression that counts the tables that overflow their container. */
-const CUT_OFF =
-  "[...document.querySelectorAll('article:not([hidden]) .frame')].filter((f) => f.scrollWidth > f.clientWidth).length";
+const CUT_OFF = "[...document.querySelectorAll('article .frame')].filter((f) => f.scrollWidth > f.clientWidth).length";
 const PAGES = [
   'overview',
   'nodes',
@@ -58,12 +57,14 @@ t.test('consoleAsset: serves the page and the files it references, and no other 
   for (const path of ['/console/page.js', '/console/', '/index.html', '/console/../page.ts', '/etc/passwd', '']) {
     t.equal(consoleAsset(path), null, path);
   }
+  t.notMatch(String(consoleAsset('/console/preact.js')?.body), /\bimport\b/, 'the library is one file');
+  requestedPaths.delete('/console/preact.js');
   for (const path of requestedPaths) {
     const text = String(consoleAsset(path)?.body);
     t.notMatch(text, /https?:\/\/(?!www\.w3\.org)/, `${path} loads no external resources`);
     t.notMatch(
       text,
-      /innerHTML|outerHTML|insertAdjacentHTML|eval\(|new Function/,
+      /[iI]nnerHTML|outerHTML|insertAdjacentHTML|eval\(|new Function/,
       `${path} never parses text as HTML or code`,
     );
   }
@@ -126,7 +127,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     });
     await page.goto(`http://${at}/`);
     // The browser can lose a key press that comes before the first render.
-    await page.locator('#overview h1').waitFor();
+    await page.locator('#overview .tiles').waitFor();
     return { page, browserErrors };
   };
 
@@ -190,7 +191,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     const { page, browserErrors } = await open(t, node.addresses.api);
     const rows = page.locator('#channels tbody tr');
     await page.keyboard.press('c');
-    await page.getByText('node-1: 10,0').waitFor();
+    await rows.first().waitFor();
     await page.keyboard.press('/');
     await page.keyboard.type('many:0');
     await rows.first().getByText('many:00000').waitFor();
@@ -260,8 +261,6 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     ] as const) {
       for (const typed of ['other', '']) {
         await page.goto(`http://${node.addresses.api}/#channels/news`);
-        // The page shows the previous channel, with its links, until the new one has loaded.
-        await page.locator('#channels h1').getByText('news').waitFor();
         await page.getByRole('link', { name: link }).click();
         await until(async () => (await field.inputValue()) === 'news');
         await field.fill(typed);
@@ -274,13 +273,13 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     const { page } = await open(t, node.addresses.api);
     const field = page.getByLabel('Channel');
     const visit = (hash: string) => page.goto(`http://${node.addresses.api}/#${hash}`);
-    await visit('connections/channel=news');
+    await visit('connections?channel=news');
     await field.fill('other');
     let resume = (): void => {};
     const resumed = new Promise<void>((resolve) => (resume = resolve));
     await page.route('**/nodes.list*', (route) => resumed.then(() => route.continue()));
     await visit('channels/news');
-    await visit('connections/channel=news');
+    await visit('connections?channel=news');
     resume();
     await t.resolves(until(async () => (await field.inputValue()) === 'news'));
   });
@@ -296,11 +295,11 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await page.getByLabel('User').fill('bob');
     await page.getByRole('cell', { name: 'WebSocket' }).first().waitFor();
     await page.getByRole('button', { name: 'Close all 2' }).dblclick();
-    await page.getByRole('button', { name: 'Confirm' }).waitFor();
+    await page.getByRole('button', { name: 'Cancel' }).click();
     await page.getByLabel('Address').fill('127.*');
     await page.getByRole('button', { name: 'Close all 2' }).click();
-    await page.getByRole('button', { name: 'Confirm' }).click();
-    await page.getByText('2 connections closed.').waitFor();
+    await page.getByRole('dialog').getByRole('button', { name: 'Close' }).click();
+    await page.getByText('Closed 2 connections with user bob and address 127.*.').waitFor();
     for (const client of clients) t.match(await client.closed, { code: 1000, reason: 'closed by the operator' });
     t.strictSame(browserErrors, []);
   });
@@ -361,7 +360,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await its.getByText(/^node-2 has not responded since/).waitFor();
     t.equal(
       await its.getByRole('link', { name: 'Switch to node-1' }).getAttribute('href'),
-      `//${node.addresses.api}/#live`,
+      `//${node.addresses.api}/#live?channels=after`,
     );
     other = start();
     await other.line(({ msg }) => msg === 'ready');
@@ -386,12 +385,12 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await page.click('#listen-button');
     await page.getByText('Listening to c.').waitFor();
     await page.getByRole('button', { name: 'Publish' }).click();
-    await page.locator('#published.bad-text').getByText('write').waitFor();
+    await page.locator('#notice .bad').getByText('write').waitFor();
     await page.locator('nav a[href="#trace"]').click();
     await page.getByLabel('Target', { exact: true }).fill('zoe');
     await page.getByRole('button', { name: 'Start' }).click();
-    await page.locator('#trace-state.bad-text').getByText('write').waitFor();
-    await page.locator('nav a[href="#live"]').click();
+    await page.locator('#notice .bad').getByText('write').waitFor();
+    await page.locator('nav a[href="#live/c"]').click();
     const named = await browser.newPage();
     t.teardown(() => named.close());
     await named.goto(url.replace('//', '//ann:right@'));
@@ -405,8 +404,8 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     );
 
     api.reloadAccess(accessOf({ users: [{ ...users[0], password: 'new' }] }));
-    await page.getByText('Your login is no longer valid.').waitFor();
-    await page.locator('#listen-state').getByText('The login is no longer valid.').waitFor();
+    await page.getByRole('alert').getByText('Your login is no longer valid.').waitFor();
+    await page.locator('#listen-state').getByText('Your login is no longer valid.').waitFor();
     let requestCount = 0;
     page.on('request', () => requestCount++);
     await page.clock.runFor(60_000);

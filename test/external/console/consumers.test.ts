@@ -61,10 +61,7 @@ t.test(
     const resumed = new Promise<void>((resolve) => (resume = resolve));
     await page.route('**/consumers.list', (route) => resumed.then(() => route.continue()));
     await page.goto(`${url}/#consumers`);
-    t.equal(
-      await page.evaluate("getComputedStyle(document.querySelector('#consumers'), '::before').content"),
-      '"Loading…"',
-    );
+    await page.locator('#consumers').getByText('Loading…').waitFor();
     resume();
     await open('consumers', 'bob');
     t.strictSame(await column('pull', 'Consumer'), ['resize', 'slow'], 'the largest lag is first');
@@ -109,8 +106,9 @@ t.test(
       .locator('[data-type=subscription] .frame')
       .evaluate((one) => one.scrollWidth - one.clientWidth);
     t.equal(await overflow, 0, 'a long user ID hides no column');
-    for (const name of ['Retry', 'Retry 1 job?']) await page.getByRole('button', { name }).click();
-    await open('consumers', 'Retried 1 dead letter.');
+    await page.getByRole('button', { name: 'Retry' }).click();
+    await page.getByRole('dialog').getByRole('button', { name: 'Retry' }).click();
+    await page.getByText('Retried 1 dead letter of sender on mail.').waitFor();
     t.equal((await pull())[0].retryOf.error, '<b>no such mailbox</b>');
     t.strictSame(errors, []);
   },

@@ -24,7 +24,7 @@ t.test('Console: shows the rule and the keys of a map', { skip: browserPath === 
   if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/map.png` });
   const column = (title: string) => page.locator(`#channels td[data-label="${title}"]`).allTextContents();
   const [keys, values] = [await column('Key'), await column('Value')];
-  t.strictSame([keys.length, keys[0], values[0].length], [100, '<b>key</b>', 2000]);
+  t.strictSame([keys.length, keys[0], values[0].length], [100, '<b>key</b>', 500 + 'Show all 5,011 characters'.length]);
   t.match(values[0], /^<img src=x>/);
   t.match(await column('Limits'), [/^10,000 keys, .* 500 changes for reconnects; keys expire after 1 h$/]);
   t.strictSame(await column('Clients'), ['Can set and remove the key of their user ID']);

@@ -8,7 +8,7 @@ import { browserPath, startBrowser } from './browser.js';
 
 /** Runs in the browser, and returns the words in tables that are split over two lines. */
 function brokenWords(): string[] {
-  return [...document.querySelectorAll('article:not([hidden]) :is(th, td, td *)')]
+  return [...document.querySelectorAll('article :is(th, td, td *)')]
     .flatMap((element) => [...element.childNodes].filter((node) => node instanceof Text))
     .flatMap((node) =>
       [...node.data.matchAll(/[a-z]+/gi)].flatMap(({ 0: word, index }) => {

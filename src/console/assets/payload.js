@@ -1,0 +1,40 @@
+// @ts-check
+/** Shows a message or a map value exactly, with its white space. A long one can be opened. */
+import { button } from './dom.js';
+import { count } from './format.js';
+import { Component, h } from './preact.js';
+
+/** @typedef {{ data?: string, base64?: string }} Message */
+
+const SHORT_LENGTH = 500;
+const SHORT_LINES = 8;
+
+/** @extends {Component<Message, { isOpen: boolean }>} */
+class Payload extends Component {
+  render() {
+    const { base64, data: text = base64 ?? '' } = this.props;
+    const { isOpen = false } = this.state;
+    const start = text.slice(0, SHORT_LENGTH).split('\n', SHORT_LINES).join('\n');
+    const toggle = () => this.setState({ isOpen: !isOpen });
+    const label = isOpen ? 'Show less' : `Show all ${count(text.length)} characters`;
+    return h(
+      'div',
+      { class: 'payload' },
+      base64 !== undefined && h('small', {}, 'binary (Base64)'),
+      text === '' ? h('small', {}, 'empty') : h('pre', {}, isOpen ? text : start),
+      start.length < text.length && button(label, toggle, { class: 'small', 'aria-expanded': isOpen }),
+    );
+  }
+}
+
+/** @param {Message} message */
+export const payload = ({ data, base64 }) => h(Payload, { data, base64 });
+
+/**
+ * Returns a test for whether a text contains the search, in any case.
+ * @param {string} search
+ */
+export function containing(search) {
+  const wanted = search.toLowerCase();
+  return (/** @type {string | undefined} */ text) => text?.toLowerCase().includes(wanted) ?? false;
+}
