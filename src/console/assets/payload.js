@@ -9,11 +9,12 @@ import { Component, h } from './preact.js';
 const SHORT_LENGTH = 500;
 const SHORT_LINES = 8;
 
-/** @extends {Component<Message, { isOpen: boolean }>} */
 class Payload extends Component {
-  render() {
-    const { base64, data: text = base64 ?? '' } = this.props;
-    const { isOpen = false } = this.state;
+  /**
+   * @param {Message} message
+   * @param {{ isOpen?: boolean }} state
+   */
+  render({ base64, data: text = base64 ?? '' }, { isOpen = false }) {
     const start = text.slice(0, SHORT_LENGTH).split('\n', SHORT_LINES).join('\n');
     const toggle = () => this.setState({ isOpen: !isOpen });
     const label = isOpen ? 'Show less' : `Show all ${count(text.length)} characters`;

@@ -93,10 +93,7 @@ t.test('Console: an operator at work', { skip: browserPath === null && 'no Chrom
     t.equal(await page.locator('#trace-target').inputValue(), 'c7');
     await page.goBack();
     await buttonOf(page, 'Close connection').click();
-    t.strictSame(
-      [await page.getByLabel('User').inputValue(), await page.getByLabel('Channel').inputValue()],
-      ['c7', ''],
-    );
+    t.strictSame([await page.inputValue('[name=user]'), await page.inputValue('[name=channel]')], ['c7', '']);
     t.match(await page.getByRole('dialog').innerText(), 'Close every connection with user c7? 1 connection matches');
     await page.goBack();
     await page.getByText('130 subscribers').waitFor();
@@ -249,7 +246,7 @@ t.test('Console: an operator at work', { skip: browserPath === null && 'no Chrom
     const page = await open(t, 'consumers');
     await page.getByLabel('Channel').fill('inbox');
     await page.getByText('No matching consumers.').waitFor();
-    for (const _ of [1, 2]) await buttonOf(page, 'Channel').click();
+    for (const _ of [1, 2]) await page.getByRole('button', { name: 'Channel' }).click();
     await page.reload();
     await shows(page, 'Channel', ['inbox:bob', 'inbox:ann']);
     t.equal(await page.getByRole('alert').count(), 0);

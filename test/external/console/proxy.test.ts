@@ -74,7 +74,11 @@ for (const [name, start, problem] of [
 ] as const)
   t.test(`Console: works behind ${name}`, { skip: problem || (browser === null && 'no Chromium') }, async (t) => {
     const access = { users: [admin] };
-    const node = await startNode('node-1', { access, api: start === publishPort ? { tls: composeTls(t) } : {} });
+    const node = await startNode('node-1', {
+      access,
+      servers: [],
+      api: start === publishPort ? { tls: composeTls(t) } : {},
+    });
     const other = await startNode('node-2', { access, cluster: { seeds: [node.addresses.peers] } });
     t.teardown(() => Promise.all([node.close(), other.close()]));
     const url = await start(t, node.addresses.api);
