@@ -77,8 +77,9 @@ const openModal = (dialog) => dialog?.showModal();
 function dialogOf(action) {
   /** @param {Element} inside */
   const close = (inside) => {
-    inside.closest('dialog')?.close();
+    if (confirmation !== action) return;
     confirmation = null;
+    inside.closest('dialog')?.close();
     redraw();
   };
   /** @param {MouseEvent & { currentTarget: Element }} event */
@@ -100,6 +101,7 @@ function dialogOf(action) {
       ref: openModal,
       'aria-labelledby': 'question',
       onCancel: cancel,
+      onClose: cancel,
       onKeyDown: ignoreRepeat,
       onMouseDown: keepFocus,
     },

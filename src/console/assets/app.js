@@ -69,6 +69,7 @@ document.querySelector('main').replaceChildren();
 followAddress(() => {
   clearActions();
   dropAllExcept(loadCluster);
+  refreshAll();
   redraw();
 });
 addEventListener('keydown', onKeyDown);

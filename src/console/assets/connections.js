@@ -105,5 +105,5 @@ function close(filter, question, target) {
     return { tone: closed === 0 ? 'warn' : 'good', text: done };
   };
   const name = `Closing connections ${target}`;
-  confirmFirst({ question, verb: 'Close', name, run, ifUnknown: 'Check the list before you try again.' });
+  confirmFirst({ question, verb: 'Disconnect', name, run, ifUnknown: 'Check the list before you try again.' });
 }

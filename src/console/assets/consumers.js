@@ -158,7 +158,7 @@ function sectionCard(type, { consumers, nextCursor, unconfirmed }, { isFiltered,
   const isOnlyPage = cursorOf(type) === '' && nextCursor === null;
   const none = !isOnlyPage ? 'No consumers on this page.' : isFiltered ? 'No matching consumers.' : 'There are none.';
   const isIncomplete = isOutage || unconfirmed.length > 0;
-  const missing = unconfirmed.length > 0 ? `No data from ${unconfirmed.join(', ')}` : 'May be incomplete';
+  const missing = isOutage ? 'Incomplete' : `No data from ${unconfirmed.join(', ')}`;
   const created = card(
     title,
     isIncomplete ? h('span', { class: 'bad-text' }, missing) : isOnlyPage ? about : 'Sorted within this page',

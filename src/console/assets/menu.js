@@ -1,6 +1,6 @@
 // @ts-check
 /** The menu of index.html, its keyboard shortcuts, and the document's title. */
-import { address } from './address.js';
+import { address, hrefOf } from './address.js';
 
 const links = new Map(
   [...document.querySelectorAll('a')].filter((link) => link.matches('nav a')).map((link) => [link.hash.slice(1), link]),
@@ -21,7 +21,7 @@ export function updateMenu(node) {
   const current = currentPage();
   // The menu leads to the list of channels, not to the last channel.
   if (address.page === current && (current !== 'channels' || address.subject === ''))
-    visited.set(current, location.hash);
+    visited.set(current, hrefOf(current, address.subject, address.params));
   for (const [page, link] of links) {
     link.setAttribute('href', page === current ? `#${page}` : lastAddressOf(page));
     if (page === current) link.setAttribute('aria-current', 'page');

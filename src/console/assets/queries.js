@@ -28,8 +28,8 @@ const POLL_INTERVAL_MS = 2000;
 /** @type {Map<unknown, Query<any>>} The queries of the last render, by loader. */
 const queries = new Map();
 const used = new Set();
-/** Stops all polling, because the browser would prompt for credentials on every request. */
-let isLoggedOut = false;
+/** @type {Error | null} A refused login stops all polling, because the browser would prompt on every request. */
+let loginError = null;
 
 /**
  * Returns the state of a query, which is refreshed for as long as each render asks for it. A render can use a loader once.
@@ -80,7 +80,10 @@ export function query(loader, params, { isPolled = true } = {}) {
 
 /** @param {Query<unknown>} one */
 function refresh(one) {
-  if (!document.hidden && !isLoggedOut) one.load();
+  if (document.hidden) return;
+  if (loginError === null) return one.load();
+  if (one.state === 'loaded') Object.assign(one, { state: 'failed', error: loginError });
+  redraw();
 }
 
 export function refreshAll() {
@@ -114,7 +117,7 @@ export const isLoading = () => [...queries.values()].some(({ state }) => state =
  */
 export function noteError(error) {
   if (!(error instanceof RequestError)) reportError(error);
-  else if (error.status === 401) isLoggedOut = true;
+  else if (error.status === 401) loginError = error;
 }
 
 /**

@@ -68,7 +68,7 @@ export function refusalTable(list, empty) {
     return row(JSON.stringify([node, user, address, channel, text]), [
       [h('time', { datetime: at, title: at }, time(at)), h('small', {}, node)],
       kindOf(refusal),
-      [user === '' ? null : traceLink('user', user, user), h('small', {}, address)],
+      [user === '' ? null : traceLink('user', user, user, { class: 'user' }), h('small', {}, address)],
       channel === '' ? '–' : channelLink(channel),
       h('span', { class: 'wrap' }, text),
       count(occurrences),

@@ -298,7 +298,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await page.getByRole('button', { name: 'Cancel' }).click();
     await page.getByLabel('Address').fill('127.*');
     await page.getByRole('button', { name: 'Close all 2' }).click();
-    await page.getByRole('dialog').getByRole('button', { name: 'Close' }).click();
+    await page.getByRole('button', { name: 'Disconnect' }).click();
     await page.getByText('Closed 2 connections with user bob and address 127.*.').waitFor();
     for (const client of clients) t.match(await client.closed, { code: 1000, reason: 'closed by the operator' });
     t.strictSame(browserErrors, []);

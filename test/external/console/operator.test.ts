@@ -161,7 +161,7 @@ t.test('Console: an operator at work', { skip: browserPath === null && 'no Chrom
   await t.test('a refusal is visible from row 46, and differs from a success', async (t) => {
     const page = await open(t, 'connections?channel=crowd', 'viewer');
     await buttonOf(page, 'Close').nth(45).click();
-    await page.getByRole('dialog').getByRole('button', { name: 'Close' }).click();
+    await page.getByRole('button', { name: 'Disconnect' }).click();
     t.match(await notice(page, 'bad'), /failed: user viewer has no role/);
     const { y, height } = await page.locator('#notice .bad').boundingBox();
     t.ok(y > 0 && y + height < 800 && (await page.evaluate('scrollY')) > 1000, 'the notice is on screen');

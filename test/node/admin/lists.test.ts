@@ -80,7 +80,9 @@ t.test('Connection list: filters by node, user, channel and address', async (t) 
   t.equal(rest.next, null);
   const [row] = (await get<ConnectionList>(`/v1/connections?c=${tablet.id}`)).connections as [ConnectionReport];
   t.match(row, { node: 'node-2', user: 'ann', protocol: 'websocket', address: /^127/, subscriptions: 26 });
-  t.strictSame(row.channels, ['user:ann', ...rooms.slice(15, 19)]);
+  t.strictSame(row.channels, ['user:ann', ...rooms.slice(15)], 'a query for one client lists all its channels');
+  const [listed] = (await get<ConnectionList>('/v1/connections?user=ann&node=node-2')).connections;
+  t.strictSame(listed.channels, ['user:ann', ...rooms.slice(15, 19)]);
 });
 
 t.test('Client IDs: an ID in use is not reassigned when the counter wraps around', async (t) => {

@@ -502,7 +502,7 @@ export interface Connection {
   bufferedBytes: number;
   /** Number of subscribed channels and patterns. */
   subscriptions: number;
-  /** The first five subscribed channels and patterns. */
+  /** The first five subscribed channels and patterns, or the first 10,000 if you filter by `client`. */
   channels: Array<string>;
 }
 
