@@ -212,6 +212,8 @@ t.test('Console: an operator at work', { skip: browserPath === null && 'no Chrom
     await refresh(page);
     await page.getByText('newer').waitFor();
     t.equal(await page.locator('.payload pre').last().innerText(), long, 'the open message stays open when it moves');
+    await page.setViewportSize({ width: 360, height: 1500 });
+    t.equal(await page.evaluate('document.documentElement.scrollWidth'), 360, 'it fits a phone');
     await screenshot(page, 'messages');
   });
 
