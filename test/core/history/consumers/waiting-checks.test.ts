@@ -63,6 +63,17 @@ t.test('A wait whose time ends during a failover reports what the new leader kno
   t.strictSame(results, [[true], [false]]);
 });
 
+t.test('A node that pauses past the end of the wait does not report an outdated result', async (t) => {
+  const { stage, wait, ack } = withJobs();
+  const [, second, third] = stage.replicas;
+  const results = wait(second, 0, 1500);
+  stage.run(900).cluster.stall(second, 800);
+  stage.run(200);
+  t.ok(ack(third, 0));
+  stage.run(1000);
+  t.strictSame(results, [true]);
+});
+
 t.test('An outage fails the wait instead of reporting a missing acknowledgement', async (t) => {
   const { stage, wait } = withJobs();
   const [leader, second, third] = stage.replicas;

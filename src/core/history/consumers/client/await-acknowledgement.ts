@@ -24,7 +24,9 @@ export function awaitAcknowledgement({ clock, tuning }: CoreContext, send: Send,
     const sentAt = clock.now();
     const waitMs = Math.max(0, Math.min(deadline - sentAt, tuning.requestTimeoutMs / 2));
     send({ op: 'isAcknowledged', id, position, waitMs }, (outcome) => {
-      if (!outcome.ok || outcome.acknowledged || isCancelled() || clock.now() >= deadline) return done(outcome);
+      // The response to an earlier request can arrive after the deadline, for example if this node pauses.
+      const isFinal = waitMs >= deadline - sentAt && clock.now() >= deadline;
+      if (!outcome.ok || outcome.acknowledged || isCancelled() || isFinal) return done(outcome);
       clock.after(Math.max(0, Math.min(sentAt + MIN_INTERVAL_MS, deadline) - clock.now()), poll);
     });
   };
