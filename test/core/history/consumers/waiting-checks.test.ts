@@ -103,3 +103,18 @@ t.test('A wait ends soon after its caller has gone', async (t) => {
   stage.run(1200);
   t.equal(results.length, 1);
 });
+
+t.test('A wait leaves nothing on the leader, however it ends', async (t) => {
+  const { stage, wait, ack } = withJobs();
+  const [leader, second] = stage.replicas;
+  const served = leader.node.mesh.consumers.registration.handler();
+  const log = served.channels.find(stage.id.channel);
+  const { pins } = log.replica;
+  const results = [wait(second, 0, 500), wait(second, 1, 500)];
+  stage.run(100);
+  t.equal(log.replica.pins, pins + 2);
+  t.ok(ack(second, 0));
+  stage.run(1000);
+  t.strictSame([results, log.replica.pins], [[[true], [false]], pins]);
+  t.equal(served.servedOf(log).channel.checks.checks.size, 0);
+});
