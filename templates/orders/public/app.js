@@ -1,6 +1,7 @@
 /** Shows the customer's orders and inbox. centrifuge-js reconnects, renews the token and recovers missed changes. */
 const TIMEOUT_MS = 15_000;
 const NOTICE_CHECK_MS = 3000;
+const NOT_CONFIRMED = 'The request is not confirmed. It is safe to try again.';
 const find = (selector) => document.querySelector(selector);
 
 async function post(path, params = {}) {
@@ -8,7 +9,7 @@ async function post(path, params = {}) {
     method: 'POST',
     signal: AbortSignal.timeout(TIMEOUT_MS),
   }).catch(() => {
-    throw new Error('The request is not confirmed. It is safe to try again.');
+    throw new Error(NOT_CONFIRMED);
   });
   if (!response.ok) throw new Error((await response.text()) || `The request failed with status ${response.status}.`);
   return response.json();
@@ -79,10 +80,28 @@ async function place(item) {
 /** The IDs of the orders whose notice is not stored yet. */
 const dueNotices = new Set();
 
-/** Completes the requests that failed between the change of an order and its notice. */
+/**
+ * Completes the requests that failed between the change of an order and its notice. It sends only the notices that
+ * were already due at the previous check, because the request of a newer one is probably still running.
+ */
 async function sendDueNotices(earlier) {
   for (const id of earlier) if (dueNotices.has(id)) await post('/notify', { id }).catch(console.warn);
   setTimeout(sendDueNotices, NOTICE_CHECK_MS, [...dueNotices]);
+}
+
+function cancel(id) {
+  // centrifuge-js uses the codes below 100 for its own errors, such as a timeout.
+  return client.rpc('cancel', { id }).catch(({ code, message }) => {
+    throw new Error(code < 100 ? NOT_CONFIRMED : message);
+  });
+}
+
+/** Disables the buttons of an order until its request has ended. */
+async function showChange(row, request) {
+  const buttons = row.querySelectorAll('button');
+  for (const button of buttons) button.disabled = true;
+  await Promise.allSettled([report(request)]);
+  for (const button of buttons) button.disabled = false;
 }
 
 function showOrder({ key: id, data, removed }) {
@@ -96,8 +115,8 @@ function showOrder({ key: id, data, removed }) {
     row = find('template').content.firstElementChild.cloneNode(true);
     row.id = `order-${id}`;
     // lua/orders.lua handles the first request, and backend.mjs handles the second.
-    row.querySelector('.cancel').onclick = () => report(client.rpc('cancel', { id }));
-    row.querySelector('.ship').onclick = () => report(post('/ship', { id }));
+    row.querySelector('.cancel').onclick = () => showChange(row, cancel(id));
+    row.querySelector('.ship').onclick = () => showChange(row, post('/ship', { id }));
     find('#orders').prepend(row);
   }
   row.dataset.status = data.status;

@@ -175,16 +175,46 @@ t.test(
       await page.reload();
       await submit.click();
       await until(async () => (await item.inputValue()) === '');
+      t.equal(await page.evaluate('sessionStorage.length'), 0, 'a reload does not restore a stored order');
 
       // This is the state after a backend has crashed between the change of an order and its notice.
       const { user } = await (await page.request.post(`${url}/session`)).json();
       const data = { item: 'Kettle', status: 'shipped', placedAt: Date.now(), noticeDue: true };
       await asOperator('map.set', { channel: `orders:${user}`, key: 'kettle', data });
       isOnline = true;
-      await page.reload();
+      await page.clock.install();
+      await Promise.all([page.waitForResponse(/\/notify/), page.reload()]);
       await page.getByText('Shipped: Kettle').waitFor();
       t.strictSame(await page.locator('.status').allInnerTexts(), ['shipped', 'shipped']);
       t.strictSame(await notices(page), ['Shipped: Kettle', 'Shipped: Teapot']);
+
+      // The request fails, but reaches the backend later. Only the subscription reports the order.
+      const failed = new Promise((resolve) =>
+        page.route(/\/place/, (route) => route.abort().then(() => resolve(route.request().url())), { times: 1 }),
+      );
+      await item.fill('Cup');
+      await submit.click();
+      await page.getByText('not confirmed').waitFor();
+      await page.request.post(await failed);
+      const cups = page.locator('#orders li', { hasText: 'Cup' });
+      await cups.waitFor();
+      t.strictSame([await item.inputValue(), await page.locator('#error').innerText()], ['', '']);
+      await item.fill('Cup');
+      const [second] = await Promise.all([page.waitForRequest(/\/place/), submit.click()]);
+      t.not(second.url(), await failed, 'the same text is a new order once the first one is stored');
+
+      await cups.nth(1).waitFor();
+      const requests: string[] = [];
+      page.on('request', (request) => requests.push(new URL(request.url()).pathname));
+      await page.clock.runFor(6500);
+      const ship = cups.last().getByRole('button', { name: 'Ship' });
+      const held = new Promise((resolve) => page.route(/\/ship/, resolve));
+      await ship.click();
+      t.ok(await ship.isDisabled(), 'a pending request disables the buttons of its order');
+      await (await held).abort();
+      await page.getByText('not confirmed').waitFor();
+      t.ok(await ship.isEnabled());
+      t.strictSame(requests, ['/ship'], 'the page does not ask again for a notice that is stored');
     });
 
     await t.test(
