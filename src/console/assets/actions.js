@@ -8,8 +8,9 @@ import { redraw } from './screen.js';
 
 /**
  * @typedef {{ tone: 'good' | 'warn' | 'bad' | 'pending', text: string }} Notice
- * @typedef {object} Action It is bound to its target when it is created, so a refresh cannot change what it acts on.
+ * @typedef {object} Action An action is bound to its target when it is created, so a refresh cannot change what it acts on.
  * @property {string} name What is being done, such as "Publishing to news".
+ * @property {string} [id] Distinguishes different actions that have the same name.
  * @property {() => Promise<Notice | null>} run
  * @property {string} [ifUnknown] The advice for a failure after which the action may still take effect.
  * @typedef {Action & { question: string, verb: string }} Confirmation
@@ -26,9 +27,9 @@ const running = new Set();
  * Runs an action, unless the same one is still running.
  * @param {Action} action
  */
-export async function perform({ name, run, ifUnknown }) {
-  if (running.has(name)) return;
-  running.add(name);
+export async function perform({ name, id = name, run, ifUnknown }) {
+  if (running.has(id)) return;
+  running.add(id);
   notice = { tone: 'pending', text: `${name}…` };
   redraw();
   notice = await run().catch((error) => {
@@ -39,7 +40,7 @@ export async function perform({ name, run, ifUnknown }) {
       text: `${name} ${isUnknown ? 'was not confirmed' : 'failed'}: ${error.message}${isUnknown ? ` ${ifUnknown}` : ''}`,
     };
   });
-  running.delete(name);
+  running.delete(id);
   refreshAll();
   redraw();
 }
@@ -50,7 +51,7 @@ export function confirmFirst(action) {
   redraw();
 }
 
-/** Call this on a navigation, which ends the context of a question and of a notice. */
+/** Removes the confirmation dialog and the notice. Call this on a navigation, because they belong to the previous page. */
 export function clearActions() {
   confirmation = null;
   notice = null;
@@ -84,7 +85,7 @@ function dialogOf(action) {
   };
   /** @param {MouseEvent & { currentTarget: Element }} event */
   const confirm = ({ currentTarget, detail }) => {
-    // The second click of a double click, like a key that is held down, is not a decision.
+    // Ignore the second click of a double click that has opened the dialog.
     if (detail > 1) return;
     close(currentTarget);
     perform(action);

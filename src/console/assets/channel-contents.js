@@ -25,6 +25,8 @@ const PRESENCE_PAGE = 50;
 /** The API cannot search, so one page of a search reads the history in the browser, in at most this many requests. */
 const MAX_REQUESTS = 10;
 const SEARCH_BATCH = 1000;
+/** A search starts after this pause in typing, because each of its requests can read 16 MB. */
+const SEARCH_DELAY_MS = 300;
 const byName = new Intl.Collator('en', { numeric: true }).compare;
 
 /**
@@ -37,6 +39,7 @@ async function loadHistory({ channel, search, before, size }, { signal }) {
   /** @type {StoredMessage[]} */
   const messages = [];
   const limit = search === '' ? size + 1 : SEARCH_BATCH;
+  if (search !== '') await new Promise((resolve) => setTimeout(resolve, SEARCH_DELAY_MS));
   let cursor = before;
   for (let i = 0; i < MAX_REQUESTS && !signal.aborted; i++) {
     const page = await call('history', { channel, before: cursor || undefined, limit, reverse: true, withTimes: true });
@@ -77,7 +80,10 @@ export function historyCard({ channel, history }) {
     history.position && `Latest position ${history.position}`,
     searchField('find', 'Search the messages', 'before'),
     show(loaded, view),
-    pager('before', loaded.data?.next ?? null),
+    search !== '' &&
+      loaded.state === 'loaded' &&
+      h('p', { class: 'quiet' }, `Searched at ${time(loaded.loadedAt)}. The results are not refreshed.`),
+    pager('before', loaded.data?.next ?? null, loaded.state !== 'loading'),
     history.replicas.length > 0 &&
       h(
         'p',
@@ -97,7 +103,7 @@ function describeReplica({ node, messages }, place) {
 }
 
 /**
- * Reads the whole map, which has at most 4 MiB, unless it is unchanged.
+ * Reads the whole map, which has at most 4 MiB. A refresh reads only the position if the map is unchanged.
  * @param {string} channel
  * @param {{ previous: WholeMap | undefined }} context
  * @returns {Promise<WholeMap>}

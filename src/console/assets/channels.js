@@ -16,23 +16,30 @@ const TITLE = 'Channels with subscribers or data';
 const KINDS = { plain: 'No history', history: 'History in memory', durable: 'Durable', map: 'Map' };
 const COLUMNS = ['Channel', 'Kind', ['Subscribers', 'number'], ['Nodes', 'number'], ['Messages', 'number']];
 
-const load = (params) => call('channels.list', { ...params, withRetained: true });
+/** Adds each node's number of channels with subscribers, because a list with `withRetained` counts only its own page. */
+async function load({ filter, ...page }) {
+  const [list, { matching }] = await Promise.all([
+    call('channels.list', { ...filter, ...page, withRetained: true }),
+    call('channels.list', { ...filter, limit: 1 }),
+  ]);
+  return { ...list, matching };
+}
 
 export function channels() {
   if (address.subject !== '') return channelDetails(address.subject);
   const search = param('find').trim();
   const filter = search.includes('*') ? { match: search } : { prefix: search };
-  const list = query(load, { ...filter, cursor: cursorOf('after'), limit: pageSize(PAGE) });
+  const list = query(load, { filter, cursor: cursorOf('after'), limit: pageSize(PAGE) });
   // Without the pools, a job queue is listed as a durable channel.
   const jobChannels = new Set(query(listPools).data?.map(({ channel }) => channel));
   return [
     h('h1', {}, 'Channels'),
     searchField('find', 'Search by prefix, or by a pattern such as *1001*', 'after'),
-    show(list, (page) => listCard(page, jobChannels), { title: TITLE }),
+    show(list, (page, isCurrent) => listCard(page, jobChannels, isCurrent), { title: TITLE }),
   ];
 }
 
-function listCard({ channels, nextCursor, warnings }, jobChannels) {
+function listCard({ channels, nextCursor, warnings, matching }, jobChannels, isCurrent) {
   const rows = channels.map(({ channel, kind, subscribers, nodes, retained }) =>
     row(channel, [
       channelLink(channel),
@@ -43,9 +50,15 @@ function listCard({ channels, nextCursor, warnings }, jobChannels) {
       count(kind === 'map' ? null : retained?.messages),
     ]),
   );
+  const totals = Object.entries(matching).map(([node, number]) => `${node}: ${count(number)}`);
   const empty = nextCursor === null ? 'No matching channels.' : 'No matching channels on this page. More may follow.';
   return [
     warnings.length > 0 ? banner('warn', ['The list may be incomplete.', ...warnings]) : null,
-    card(TITLE, null, table(COLUMNS, rows, empty), pager('after', nextCursor)),
+    card(
+      TITLE,
+      `With subscribers on ${totals.join(' · ')}`,
+      table(COLUMNS, rows, empty),
+      pager('after', nextCursor, isCurrent),
+    ),
   ];
 }

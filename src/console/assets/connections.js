@@ -49,7 +49,7 @@ function listCard({ connections, matching, nextCursor }, filters, isCurrent) {
       plural(all, 'connection'),
       canCloseAll && button(all === 1 ? 'Close connection' : `Close all ${count(all)}`, closeAll, { class: 'small' }),
       table(COLUMNS, connections.map(rowOf), all > 0 ? 'No connections on this page.' : 'No matching connections.'),
-      pager('after', nextCursor),
+      pager('after', nextCursor, isCurrent),
     ),
   ];
 }

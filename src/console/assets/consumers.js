@@ -65,9 +65,9 @@ const SECTIONS = {
 export function consumers() {
   const filters = filtersOf(FIELDS);
   const lists = query(load, { filters, pull: cursorOf('pull'), subscription: cursorOf('subscription') });
-  const view = ({ pools, devices, unavailable }) => {
+  const view = ({ pools, devices, unavailable }, isCurrent) => {
     const problems = poolProblems(pools.consumers);
-    const context = { isFiltered: filters.prefix + filters.user !== '', isOutage: unavailable.length > 0 };
+    const context = { isFiltered: filters.prefix + filters.user !== '', isOutage: unavailable.length > 0, isCurrent };
     return [
       context.isOutage && banner('bad', unavailable),
       problems.length > 0 && banner('warn', problems),
@@ -142,7 +142,7 @@ function orderOf(type) {
   return { sortKey: value.replace(/^-/, ''), isDescending: value.startsWith('-') };
 }
 
-function sectionCard(type, { consumers, nextCursor, unconfirmed }, { isFiltered, isOutage }) {
+function sectionCard(type, { consumers, nextCursor, unconfirmed }, { isFiltered, isOutage, isCurrent }) {
   const { title, about, columns } = SECTIONS[type];
   const { sortKey, isDescending } = orderOf(type);
   const compare = (a, b) => (a[sortKey] < b[sortKey] ? -1 : a[sortKey] > b[sortKey] ? 1 : 0);
@@ -173,7 +173,7 @@ function sectionCard(type, { consumers, nextCursor, unconfirmed }, { isFiltered,
       isIncomplete ? `${title} are unavailable.` : none,
     ),
     more,
-    pager(type, nextCursor),
+    pager(type, nextCursor, isCurrent),
   );
   return cloneElement(created, { 'data-type': type });
 }

@@ -40,7 +40,7 @@ export function card(title, aside, ...children) {
   return h('section', { class: 'card', tabIndex: -1 }, head, ...children);
 }
 
-/** Creates a button. It is disabled if `onClick` is null, but not with the `disabled` attribute, which would drop its focus. */
+/** Creates a button, which is disabled if `onClick` is null. It uses `aria-disabled`, because `disabled` would remove the focus. */
 export const button = (text, onClick, attributes = {}) =>
   h('button', { type: 'button', onClick, 'aria-disabled': onClick === null, ...attributes }, text);
 

@@ -12,8 +12,8 @@ import { redraw } from './screen.js';
 
 /** The message is not part of the address, because it can be long or private. */
 const draft = { text: 'Hello,World!', isBinary: false };
-/** The last publish as { message, idempotencyKey }, until it has succeeded. */
-let unconfirmed = null;
+/** The idempotency key of each message whose publish has not succeeded yet. A retry uses the same key. */
+const unconfirmed = new Map();
 
 /** A link from a channel's page names the channel for both forms, as in `#live/news`. */
 const channelsIn = (name) => address.params.get(name) ?? address.subject;
@@ -107,16 +107,17 @@ function publish() {
   const channel = channelsIn('to').trim();
   // The operator types JSON as text, and expects subscribers to receive the value.
   const params = { channel, ...(draft.isBinary ? { base64: draft.text } : { data: draft.text, asString: false }) };
+  const id = JSON.stringify(params);
   const run = async () => {
-    const message = JSON.stringify(params);
-    if (unconfirmed?.message !== message)
-      unconfirmed = { message, idempotencyKey: `console-${crypto.getRandomValues(new Uint32Array(4)).join('-')}` };
-    const result = await call('publish', { ...params, idempotencyKey: unconfirmed.idempotencyKey });
-    if (unconfirmed?.message === message) unconfirmed = null;
+    const idempotencyKey = unconfirmed.get(id) ?? `console-${crypto.getRandomValues(new Uint32Array(4)).join('-')}`;
+    unconfirmed.set(id, idempotencyKey);
+    const result = await call('publish', { ...params, idempotencyKey });
+    unconfirmed.delete(id);
     return noticeOf(result, channel);
   };
-  const ifUnknown = 'Publish it again unchanged to retry without a duplicate.';
-  perform({ name: `Publishing to ${channel}`, run, ifUnknown });
+  const ifUnknown =
+    'To retry without a duplicate, publish it again unchanged within the idempotency window (5 minutes by default).';
+  perform({ name: `Publishing to ${channel}`, id, run, ifUnknown });
 }
 
 function noticeOf({ delivered, failed, unconfirmed: late, position, duplicate }, channel) {

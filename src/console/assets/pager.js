@@ -23,8 +23,9 @@ export const cursorOf = (name) => address.params.getAll(name).at(-1) ?? '';
  * Returns the buttons, or null if there is only one page.
  * @param {string} name
  * @param {string | null} next The cursor of the next page.
+ * @param {boolean} isCurrent False while `next` belongs to the previous page or filter, so that using it would skip rows.
  */
-export function pager(name, next) {
+export function pager(name, next, isCurrent) {
   const cursors = address.params.getAll(name);
   if (next === null && cursors.length === 0) return null;
   /** @param {string[]} to */
@@ -35,14 +36,12 @@ export function pager(name, next) {
       setParams({ [name]: to }, { isStep: true });
       if (card !== null && card.getBoundingClientRect().top < 0) card.scrollIntoView();
     };
-  // While a page loads, `next` is still that of the page before it.
-  const hasNext = next !== null && next !== cursors.at(-1);
   return h(
     'nav',
     { class: 'pager', 'aria-label': 'Pages' },
     button('Back', cursors.length > 0 ? turn(cursors.slice(0, -1)) : null),
     h('span', { class: 'quiet' }, `Page ${count(cursors.length + 1)}`),
-    button('Next', hasNext ? turn([...cursors, next]) : null),
+    button('Next', next !== null && isCurrent ? turn([...cursors, next]) : null),
   );
 }
 
@@ -56,5 +55,5 @@ export function pager(name, next) {
 export function pageOf(name, all, rows) {
   const start = Math.max(0, Number.parseInt(cursorOf(name), 10) || 0);
   const end = start + pageSize(rows);
-  return { items: all.slice(start, end), pages: pager(name, end < all.length ? String(end) : null) };
+  return { items: all.slice(start, end), pages: pager(name, end < all.length ? String(end) : null, true) };
 }

@@ -42,7 +42,7 @@ export function storedChannels() {
   ];
 }
 
-function channelsCard({ channels, nextCursor: next, matching }) {
+function channelsCard({ channels, nextCursor: next, matching }, isCurrent) {
   const silent = Object.keys(matching).filter((node) => matching[node] === null);
   const rows = channels.filter(({ channel }) => !isStream(channel)).map(rowOf);
   const isWhole = next === null && cursorOf('after') === '' && silent.length === 0;
@@ -50,14 +50,14 @@ function channelsCard({ channels, nextCursor: next, matching }) {
     'Stored channels',
     silent.length === 0 ? null : `Not included: ${silent.join(', ')}`,
     table(COLUMNS, rows, isWhole ? 'No channels are stored.' : 'No channels on this page.'),
-    pager('after', isStream(next) ? AFTER_STREAMS : next),
+    pager('after', isStream(next) ? AFTER_STREAMS : next, isCurrent),
   );
 }
 
 /** Returns null if there are no streams. A deleted stream leaves an empty channel for a while, which is not shown. */
-function streamsCard({ channels, nextCursor: next }) {
+function streamsCard({ channels, nextCursor: next }, isCurrent) {
   const rows = channels.filter(({ channel, messages }) => isStream(channel) && messages > 0).map(rowOf);
-  const pages = pager('streams', isStream(next) ? next : null);
+  const pages = pager('streams', isStream(next) ? next : null, isCurrent);
   if (rows.length === 0 && pages === null) return null;
   return card('Streams', null, table(STREAM_COLUMNS, rows, 'No streams on this page.'), pages);
 }

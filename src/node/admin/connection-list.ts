@@ -46,7 +46,7 @@ interface CloseRequest {
 
 /** Maximum number of channel names reported per connection. `subscriptions` has the full count. */
 const MAX_LISTED_CHANNELS = 5;
-/** The same for a query by client ID. This many names of any length fit into a frame of the default size. */
+/** The limit for a query by client ID. It is the default of `maxSubscriptions`. */
 const MAX_CHANNELS_OF_ONE = 10_000;
 
 /** Orders client IDs numerically. They are decimal strings, so length is compared first. */

@@ -196,6 +196,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await page.keyboard.type('many:0');
     await rows.first().getByText('many:00000').waitFor();
     t.equal(await rows.count(), 100);
+    await page.getByText('With subscribers on node-1: 10,000').waitFor();
     await page.getByRole('button', { name: 'Next' }).click();
     await rows.first().getByText('many:00100').waitFor();
     await page.getByRole('searchbox').fill('*777*');

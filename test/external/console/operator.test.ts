@@ -87,6 +87,7 @@ t.test('Console: an operator at work', { skip: browserPath === null && 'no Chrom
     await page.getByLabel('Channel').fill('');
     await page.getByLabel('User').fill('c7');
     t.equal(await buttonOf(page, 'Close all 130').count(), 0, 'the count of the previous filter offers no action');
+    t.notOk(await buttonOf(page, 'Next').isEnabled(), 'the cursor of the previous filter would skip rows');
     resume();
     await buttonOf(page, 'Close connection').waitFor();
     await page.getByRole('link', { name: 'c7', exact: true }).click();
@@ -126,6 +127,8 @@ t.test('Console: an operator at work', { skip: browserPath === null && 'no Chrom
     t.equal(await notice(page, 'good'), `Stored at position ${await stored()} of jobs.`);
     t.ok(await hasFocus(buttonOf(page, 'Publish')));
 
+    // On a phone, the notice must not keep the button covered.
+    await page.setViewportSize({ width: 360, height: 640 });
     await page.route('**/v2/publish', (route) => route.fetch().then(() => route.abort()), { times: 1 });
     await buttonOf(page, 'Publish').click();
     t.match(await notice(page, 'bad'), /^Publishing to jobs was not confirmed: .* again unchanged/);
@@ -138,6 +141,72 @@ t.test('Console: an operator at work', { skip: browserPath === null && 'no Chrom
     t.equal(await notice(page, 'warn'), 'Not delivered: nobody has no subscribers and no history.');
     await buttonOf(page, 'Dismiss').click();
     t.equal(await page.locator('#notice').innerText(), '');
+  });
+
+  await t.test('a message is published while another is pending, and each keeps its idempotency key', async (t) => {
+    const page = await open(t, 'live/jobs.two');
+    const publish = async (text: string) => {
+      await page.fill('#publish-data', text);
+      await buttonOf(page, 'Publish').press('Enter');
+    };
+    const stored = new Promise((resolve) =>
+      page.route('**/v2/publish', (route) => route.fetch().then(() => resolve(route)), { times: 1 }),
+    );
+    await buttonOf(page, 'Publish').waitFor();
+    await publish('first');
+    const pending = await stored;
+    await publish('second');
+    t.match(await notice(page, 'good'), /:2 of jobs\.two\.$/);
+    await pending.abort();
+    t.match(await notice(page, 'bad'), /not confirmed/);
+    await publish('first');
+    t.match(await notice(page, 'good'), /:1 of jobs\.two\. The earlier attempt had succeeded/);
+  });
+
+  await t.test('a search in the history waits for the end of the typing, and shows its time', async (t) => {
+    await call('publish', { channel: 'log.search', data: 'needle' });
+    const page = await open(t, 'channels/log.search');
+    await shows(page, 'Message', ['needle']);
+    let searches = 0;
+    page.on(
+      'request',
+      (request) => (searches += Number(/^(?!.*"before").*"log.search","limit":1000/.test(request.postData()))),
+    );
+    await page.getByRole('searchbox').evaluate((input: HTMLInputElement) => {
+      for (const letter of 'needle') {
+        input.value += letter;
+        input.dispatchEvent(new Event('input'));
+      }
+    });
+    await page.getByText(/^Searched at \d/).waitFor();
+    t.equal(searches, 1);
+  });
+
+  await t.test('a page stops its requests and its scrolling when they are no longer wanted', async (t) => {
+    const page = await open(t, 'connections?channel=crowd');
+    await page.getByText('130 connections').waitFor();
+    await page.keyboard.press('e');
+    await page.getByText('Recent events').waitFor();
+    const paths: string[] = [];
+    page.on('request', (request) => paths.push(new URL(request.url()).pathname));
+    await Promise.all([page.waitForResponse(/events\.list/), refresh(page)]);
+    t.notOk(paths.includes('/v2/connections.list'));
+
+    await page.route('**/connections.list', () => {});
+    await page.setViewportSize({ width: 360, height: 200 });
+    await page.goBack();
+    await page.getByText('Loading…').waitFor();
+    await page.keyboard.press('Shift');
+    await page.evaluate('scrollTo(0, 100)');
+    await page.getByLabel('User').dispatchEvent('input');
+    t.equal(await page.evaluate('scrollY'), 100, 'a render does not undo the scrolling of the user');
+  });
+
+  await t.test('only a user who may read learns their name from the node', async (t) => {
+    const get = (user: string) =>
+      fetch(`${url}/console/user`, { headers: { authorization: `Basic ${btoa(`${user}:${login(user).password}`)}` } });
+    t.strictSame(await (await get('viewer')).json(), { user: 'viewer' });
+    t.strictSame([(await fetch(`${url}/console/user`)).status, (await get('<b>ot')).status], [401, 403]);
   });
 
   await t.test('the error of a trace stays, without the events of the previous trace', async (t) => {
