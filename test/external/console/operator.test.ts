@@ -184,12 +184,14 @@ t.test('Console: an operator at work', { skip: browserPath === null && 'no Chrom
 
   await t.test('a page stops its requests and its scrolling when they are no longer wanted', async (t) => {
     const page = await open(t, 'connections?channel=crowd');
+    await page.clock.install();
+    await page.reload();
     await page.getByText('130 connections').waitFor();
     await page.keyboard.press('e');
     await page.getByText('Recent events').waitFor();
     const paths: string[] = [];
     page.on('request', (request) => paths.push(new URL(request.url()).pathname));
-    await Promise.all([page.waitForResponse(/events\.list/), refresh(page)]);
+    await Promise.all([page.waitForResponse(/events\.list/), page.clock.runFor(2500)]);
     t.notOk(paths.includes('/v2/connections.list'));
 
     await page.route('**/connections.list', () => {});
