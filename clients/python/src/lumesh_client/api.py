@@ -663,7 +663,7 @@ class Connection:
     subscriptions: int
     """Number of subscribed channels and patterns."""
     channels: list[str]
-    """The first five subscribed channels and patterns."""
+    """The first five subscribed channels and patterns, or the first 10,000 if you filter by `client`."""
 
 
 @dataclass(frozen=True, kw_only=True)
