@@ -2,10 +2,11 @@
 import { crc32 } from 'node:zlib';
 import type { ApiError as ErrorFields } from '../../api/methods/error.js';
 import { MAX_NAMES_PER_CALL } from '../../api/methods/params.js';
+import { parsePosition } from '../../core/history/log/position.js';
 import { CommandError, EXIT } from '../exit.js';
 import { ApiError, call } from '../remote/api-client.js';
 import type { Retrier } from '../remote/retrier.js';
-import { atLine, type LineOf } from './import-lines.js';
+import { atLine, type LineOf, lineError } from './import-lines.js';
 
 type Item = LineOf<'message'> | LineOf<'mapKey'>;
 
@@ -26,6 +27,8 @@ export class BatchImporter {
   readonly mapKeys = { imported: 0, skipped: 0 };
   private items: Item[] = [];
   private bytes = 0;
+  /** The last message of each channel that the current batch has skipped, with the position of its earlier copy. */
+  private readonly duplicates = new Map<string, { number: number; position: string }>();
 
   constructor(
     private readonly api: Retrier,
@@ -44,6 +47,18 @@ export class BatchImporter {
     this.items = [];
     this.bytes = 0;
     if (items.length > 0) await this.send(items);
+    await this.checkDuplicates();
+  }
+
+  /** A node remembers an idempotency key for some time after its message was erased, so a duplicate may no longer exist. */
+  private async checkDuplicates(): Promise<void> {
+    for (const [channel, { number, position }] of this.duplicates) {
+      const { messages } = await this.api
+        .call('history', { channel, before: `${parsePosition(position)!.offset + 1}`, limit: 1 })
+        .catch((error) => Promise.reject(atLine(number, error)));
+      if (messages[0]?.position !== position) throw lineError(number, noLongerStored(channel));
+    }
+    this.duplicates.clear();
   }
 
   private async send(items: readonly Item[]): Promise<void> {
@@ -83,6 +98,8 @@ export class BatchImporter {
       if (error !== undefined) failed.push([item, new ApiError(error)]);
       else if (position === null) failed.push([item, new CommandError(EXIT.refused, notStored(item.channel))]);
       else totals[duplicate || applied === false ? 'skipped' : 'imported']++;
+      if (item.kind === 'message' && duplicate && position)
+        this.duplicates.set(item.channel, { number: item.number, position });
     };
     for (const [i, item] of messages.entries()) record(item, results[i]);
     for (const [i, item] of mapKeys.entries()) record(item, mapResults[i]);
@@ -97,7 +114,10 @@ export class BatchImporter {
 }
 
 const notStored = (channel: string): string =>
-  `${channel} has no history rule, so its messages were delivered but not stored; add the rule`;
+  `${channel} has no history rule, so its messages were delivered but not stored; add the rule, and change --key-prefix`;
+
+const noLongerStored = (channel: string): string =>
+  `an earlier import published this message, but ${channel} no longer has it. To import the file again, erase its channels and change --key-prefix`;
 
 const payloadOf = ({ text, base64, asString }: Item): object =>
   base64 === undefined ? { data: text, asString } : { base64 };

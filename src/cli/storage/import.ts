@@ -87,11 +87,7 @@ function summaryOf({ messages, mapKeys, streams }: Record<string, { imported: nu
     skipped === 0 ? [] : [`skipped ${counted(skipped, noun)} ${why}`];
   return [
     `imported ${counted(messages.imported, 'message')}, ${counted(mapKeys.imported, 'map key')} and ${counted(streams.imported, 'stream')}`,
-    ...skipped(
-      messages,
-      'message',
-      'that an earlier attempt had imported; if they were erased since, change --key-prefix',
-    ),
+    ...skipped(messages, 'message', 'that an earlier attempt had imported'),
     ...skipped(mapKeys, 'map key', 'that the cluster already had'),
     ...skipped(streams, 'stream', 'that the cluster already had'),
   ].join('\n');

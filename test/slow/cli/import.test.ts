@@ -67,9 +67,11 @@ t.test('storage import: skips only the same message under the same key prefix', 
   const lines = [...messages('disk:2', ['a']), ...messages('disk:2', ['b'])];
   t.hasStrict(await run(lines), { messages: { imported: 2 } });
   await call('history.purge', { channel: 'disk:2' });
+  await t.rejects(run(lines), { code: 1, message: /^line 2: .* disk:2 no longer has it.*--key-prefix/ });
   t.hasStrict(await run(lines, { keyPrefix: 'again' }), { messages: { imported: 2 } });
   t.hasStrict(await run(lines, { keyPrefix: 'again' }), { messages: { imported: 0, skipped: 2 } });
   t.strictSame(await textsOf('disk:2'), ['a', 'b']);
+  await t.rejects(run(lines), { message: /no longer has it/ }, 'other messages have taken their place');
 });
 
 t.test('storage import: names the line that the node refuses or does not store', async (t) => {
