@@ -43,13 +43,13 @@ export function claimAt(claims: unknown, path: string): unknown {
   return undefined;
 }
 
-/** Returns the path and the text of each string or number in the claims. Each item of a list has the path of the list. */
+/** Returns the path and the text of each string, number or boolean in the claims. Each item of a list has the path of the list. */
 export function flattenClaims(claims: Claims, prefix = ''): [path: string, value: string][] {
   return Object.entries(claims).flatMap(([name, claim]) =>
     isObject(claim)
       ? flattenClaims(claim, `${prefix}${name}.`)
       : itemsOf(claim).flatMap((item): [string, string][] => {
-          const value = idOf(item);
+          const value = typeof item === 'boolean' ? String(item) : idOf(item);
           return value === undefined ? [] : [[prefix + name, value]];
         }),
   );

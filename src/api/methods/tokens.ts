@@ -26,7 +26,10 @@ const target = {
     'the name of a claim',
     'Applies the call to the tokens of all users in which this claim, such as `org` or `app_metadata.tenant`, has `value`. It cannot be combined with `user`, `sid` or `jti`.',
   ),
-  value: id('the value of the claim', 'The value of `claim`. It also matches a number, or an item of a list.'),
+  value: id(
+    'the value of the claim',
+    'The value of `claim`. It also matches a number, a boolean, or an item of a list.',
+  ),
 };
 
 const IDS = ['user', 'sid', 'jti'];

@@ -45,6 +45,22 @@ t.test('Claim revocation: the command line revokes and lists a nested claim that
     await t.rejects(revoke({ ...options, claim }, undefined, t.fail), /--claim expects NAME=VALUE/);
 });
 
+t.test('Claim revocation: matches a boolean', async (t) => {
+  const [trial, paid] = [await connect('gil', { trial: true }), await connect('hal', { trial: false })];
+  t.hasStrict(await call('tokens.revoke', { claim: 'trial', value: 'true' }), { closed: 1 });
+  t.match(await trial.closed, { code: 4401 });
+  t.notOk(await accepts(two, 'gil', { trial: true }));
+  paid.close();
+});
+
+t.test('Claim revocation: a token ID cannot revoke or restore a claim', async (t) => {
+  const jti = 'claim:["org","initech"]';
+  for (const method of ['tokens.revoke', 'tokens.restore'])
+    t.match(await call(method, { jti }), { error: { message: /reserved for claims/ } });
+  t.hasStrict(await call('tokens.revoke', { user: 'ivy', jti }), { jti });
+  t.ok(await accepts(two, 'ivy', { org: 'initech' }));
+});
+
 t.test('Claim revocation: needs a value, and no other target', async (t) => {
   const target = { claim: 'org', value: '1' };
   for (const params of [{ claim: 'org' }, { user: 'ann', value: '1' }])
