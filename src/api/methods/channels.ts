@@ -114,6 +114,7 @@ export const CHANNEL_METHODS = {
             subscribers: count('Number of subscribers in the cluster, excluding pattern subscribers.'),
             nodes: count('Number of nodes with subscribers.'),
             retained: retained.optional(),
+            forwardsTo: texts('The targets of its forwarding rules. Present with `withRetained` only.').optional(),
           }),
         )
         .describe('Sorted by name.'),
@@ -122,7 +123,7 @@ export const CHANNEL_METHODS = {
         'Number of matching channels per node, across all pages. With `withRetained`, it counts only this page.',
       ),
       warnings: texts(
-        'Why the list may be incomplete, with one sentence for each node that is null in `matching`. Present with `withRetained` only.',
+        'Why the list may be incomplete. Each node that is null in `matching` has a sentence that begins with its name. Present with `withRetained` only.',
       ).optional(),
     }),
     example: {

@@ -20,7 +20,7 @@ export const STREAM_METHODS = {
         .array(z.object({ stream: text('The name of the stream.'), bytes: count('Approximate size of one replica.') }))
         .describe('Sorted by name. A page can be short or empty although more follow.'),
       nextCursor,
-      warnings: texts('Why the list may be incomplete, with one sentence for each node that is missing from it.'),
+      warnings: texts('Why the list may be incomplete. Each missing node has a sentence that begins with its name.'),
     }),
     example: {
       params: { prefix: 'acme/' },

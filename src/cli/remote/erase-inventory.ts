@@ -5,7 +5,7 @@ import type { Retrier } from './retrier.js';
 
 type ListMethod = 'channels.list' | 'streams.list' | 'consumers.list';
 type Listed = ResultOf<'channels.list'>['channels'][number];
-export type RetainedChannel = Required<Pick<Listed, 'channel' | 'kind' | 'retained'>>;
+export type RetainedChannel = Required<Pick<Listed, 'channel' | 'kind' | 'retained'>> & Pick<Listed, 'forwardsTo'>;
 
 export interface Inventory {
   readonly channels: RetainedChannel[];
@@ -31,18 +31,23 @@ export async function* pagesOf<Name extends ListMethod>(
   }
 }
 
-/** No prefix may begin with another. */
-export async function takeInventory(api: Retrier, prefixes: readonly string[]): Promise<Inventory> {
+/** No prefix may begin with another. The warnings about the nodes in `gone` are dropped. */
+export async function takeInventory(
+  api: Retrier,
+  prefixes: readonly string[],
+  gone: readonly string[],
+): Promise<Inventory> {
   const found: Inventory = { channels: [], streams: [], subscriptions: 0, warnings: [] };
   const warn = (texts: readonly string[] = []): void => {
-    found.warnings = [...new Set([...found.warnings, ...texts])];
+    const relevant = texts.filter((text) => !gone.some((node) => text.startsWith(`${node} `)));
+    found.warnings = [...new Set([...found.warnings, ...relevant])];
   };
   for (const prefix of prefixes) {
     for await (const { channels, warnings } of pagesOf(api, 'channels.list', { prefix, withRetained: true })) {
       warn(warnings);
-      for (const { channel, kind, retained, subscribers } of channels) {
+      for (const { channel, kind, retained, forwardsTo, subscribers } of channels) {
         found.subscriptions += subscribers;
-        if (retained !== undefined) found.channels.push({ channel, kind: kind!, retained });
+        if (retained !== undefined) found.channels.push({ channel, kind: kind!, retained, forwardsTo });
       }
     }
     for await (const { streams, warnings } of pagesOf(api, 'streams.list', { prefix })) {

@@ -24,6 +24,8 @@ type Print = (text: string) => void;
 export interface EraseOptions extends ApiCommandOptions {
   readonly dryRun?: boolean;
   readonly yes?: boolean;
+  /** The names of the nodes that will not return, separated by commas. */
+  readonly gone?: string;
 }
 
 const CONCURRENT_CALLS = 32;
@@ -44,7 +46,8 @@ const NOT_COVERED = [
 export async function erase(options: EraseOptions, given: readonly string[], print: Print, warn: Print): Promise<void> {
   const prefixes = distinctPrefixes(given);
   const api = new Retrier(options);
-  const found = await takeInventory(api, prefixes);
+  const inspect = (): Promise<Inventory> => takeInventory(api, prefixes, options.gone?.split(',') ?? []);
+  const found = await inspect();
   const say = options.json ? () => {} : print;
   const names = escapeControlChars(prefixes.map((prefix) => JSON.stringify(prefix)).join(', '));
   const describe = (inventory: Inventory): string =>
@@ -55,19 +58,21 @@ export async function erase(options: EraseOptions, given: readonly string[], pri
   let left = found;
   if (!options.dryRun && !isEmpty(found)) {
     if (!options.yes) await confirm(`the prefix ${escapeControlChars(prefixes[0])}`, prefixes[0]);
-    left = await eraseAll(api, prefixes, found, warn);
+    left = await eraseAll(api, prefixes, found, inspect, warn);
     say(`\n${isEmpty(left) ? 'Erased. ' : 'This data remains:\n'}${describe(left)}`);
   }
-  if (options.json) print(JSON.stringify({ ...left, notCovered: NOT_COVERED }));
+  const targets = [...new Set(found.channels.flatMap(({ forwardsTo = [] }) => forwardsTo))];
+  const notCovered = [...targets.map((name) => `the copies that were forwarded to ${name}`), ...NOT_COVERED];
+  if (options.json) print(JSON.stringify({ ...left, notCovered }));
   if (left.subscriptions > 0)
     say(
       `These channels still have ${counted(left.subscriptions, 'subscription')}; lumesh revoke closes their clients.`,
     );
-  say(['\nThis command neither finds nor deletes:', ...NOT_COVERED].join('\n- '));
+  say(['\nThis command neither finds nor deletes:', ...notCovered.map(escapeControlChars)].join('\n- '));
   if (left.warnings.length > 0)
     throw new CommandError(
       EXIT.refused,
-      `the result is incomplete: ${escapeControlChars(left.warnings.join('; '))}. Repeat the command when all nodes respond, and delete the data directory of a node that will not return`,
+      `the result is incomplete: ${escapeControlChars(left.warnings.join('; '))}. Repeat the command when all nodes respond. If a node will not return, delete its data directory and name it in --gone`,
     );
   if (!options.dryRun && !isEmpty(left))
     throw new CommandError(
@@ -96,7 +101,13 @@ function problemOf(prefix: string): string | null {
 }
 
 /** Returns what remains. */
-async function eraseAll(api: Retrier, prefixes: readonly string[], found: Inventory, warn: Print): Promise<Inventory> {
+async function eraseAll(
+  api: Retrier,
+  prefixes: readonly string[],
+  found: Inventory,
+  inspect: () => Promise<Inventory>,
+  warn: Print,
+): Promise<Inventory> {
   const report = throttled(PROGRESS_INTERVAL_MS, warn);
   const eraseEach = async <Item>(items: readonly Item[], noun: string, eraseOne: (item: Item) => Promise<unknown>) => {
     let done = 0;
@@ -116,7 +127,7 @@ async function eraseAll(api: Retrier, prefixes: readonly string[], found: Invent
     await eraseEach(left.channels, 'channel', (channel) => eraseChannel(api, channel).catch(unlessRuleChanged));
     await eraseEach(left.streams, 'stream', ({ stream }) => api.call('streams.delete', { stream }));
     await sleep(ROUND_PAUSE_MS * round);
-    left = await takeInventory(api, prefixes);
+    left = await inspect();
   }
   return left;
 }

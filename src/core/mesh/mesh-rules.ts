@@ -41,6 +41,10 @@ export class MeshRules {
     return this.parts.history?.groupFor(channel).isDurable ?? false;
   }
 
+  get hasDurableRules(): boolean {
+    return this.parts.history?.policies.hasDurableRules ?? false;
+  }
+
   /** Returns the history rule that applies to the channel, even if it retains no messages. */
   historyRule(channel: string): HistoryRule | null {
     return this.parts.history?.policies.match(channel) ?? null;

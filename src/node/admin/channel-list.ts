@@ -34,7 +34,12 @@ export function listChannels(mesh: Mesh, listRetained: RetainedList): Admin['cha
     const query = { ...filter, after: cursor };
     if (!withRetained) return listSubscribed(query, done);
     listRetained({ ...query, of: 'channels' }, ({ items, ...page }) => {
-      const channels = items.map(({ name, ...item }) => ({ channel: name, kind: mesh.rules.kindOf(name), ...item }));
+      const channels = items.map(({ name, ...item }) => ({
+        channel: name,
+        kind: mesh.rules.kindOf(name),
+        ...item,
+        forwardsTo: mesh.rules.historyRule(name)?.forward?.map(({ to }) => to),
+      }));
       done({ channels, ...page });
     });
   };

@@ -51,6 +51,9 @@ export interface RetainedPage {
 
 export type RetainedList = (query: RetainedQuery, done: (page: RetainedPage) => void) => void;
 
+/** Only the nodes with stored data know which other nodes have some. */
+const NO_STORAGE = 'the history rules have durable channels, but no node that stores them has responded';
+
 /** Registers this node's request handler and returns a function that queries all nodes. */
 export function listRetained(mesh: Mesh): RetainedList {
   const request = mesh.cluster.defineRequest<RetainedQuery, NodePage>(
@@ -84,6 +87,7 @@ export function listRetained(mesh: Mesh): RetainedList {
               : `${node} did not respond: ${text}`,
           ),
           ...absent.map((node) => `${node} may retain data, but is not running or cannot be reached`),
+          ...(mesh.rules.hasDurableRules && pages.every((page) => page.storageNodes.length === 0) ? [NO_STORAGE] : []),
         ],
       });
     });

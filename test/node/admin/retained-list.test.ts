@@ -122,3 +122,10 @@ t.test('channels.list: a stopped node with stored data makes the list incomplete
   t.strictSame(page.warnings, ['node-3 may retain data, but is not running or cannot be reached']);
   t.strictSame((await api('streams.list', {})).warnings, page.warnings);
 });
+
+t.test('channels.list: the list is incomplete if all nodes with stored data have stopped', async (t) => {
+  await Promise.all([first.close(), second.close()]);
+  await until(() => diskless.mesh.cluster.members().every(({ nodeId }) => nodeId === 'node-4'));
+  const { warnings } = await api('channels.list', { prefix: 'ab:', withRetained: true });
+  t.match(warnings.join(), /no node that stores them has responded/);
+});

@@ -129,6 +129,10 @@ t.test('Tenants guide: a tenant is erased from all disks, and imported again fro
   t.match(await shell('npx lumesh erase nobody: --dry-run'), {
     code: 1,
     stdout: /^No responding node retains/,
-    stderr: /the result is incomplete: node-3 /,
+    stderr: /the result is incomplete: node-3 .*--gone/,
+  });
+  t.match(await shell('npx lumesh erase acme: acme/ --yes --gone node-9,node-3'), {
+    code: 0,
+    stdout: /^Erased\. No node retains/m,
   });
 });

@@ -863,7 +863,7 @@ class TokensRevokeParams(Params[TokensRevokeResult]):
     claim: str | None = None
     """Applies the call to the tokens of all users in which this claim, such as `org` or `app_metadata.tenant`, has `value`. It cannot be combined with `user`, `sid` or `jti`."""
     value: str | None = None
-    """The value of `claim`. It also matches a number, or an item of a list."""
+    """The value of `claim`. It also matches a number, a boolean, or an item of a list."""
     ttl_seconds: int | None = None
     """How long the revocation lasts. The default is `clients.revocations.ttlSeconds`. Unless you give a shorter time than that, the revocation is extended to outlast the tokens that the nodes have seen."""
 
@@ -893,7 +893,7 @@ class TokensRestoreParams(Params[TokensRestoreResult]):
     claim: str | None = None
     """Applies the call to the tokens of all users in which this claim, such as `org` or `app_metadata.tenant`, has `value`. It cannot be combined with `user`, `sid` or `jti`."""
     value: str | None = None
-    """The value of `claim`. It also matches a number, or an item of a list."""
+    """The value of `claim`. It also matches a number, a boolean, or an item of a list."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1317,6 +1317,8 @@ class ChannelsListChannelsItem:
     """Number of nodes with subscribers."""
     retained: ChannelsListChannelsItemRetained | None = None
     """Present with `withRetained` if the channel retains anything."""
+    forwards_to: list[str] | None = None
+    """The targets of its forwarding rules. Present with `withRetained` only."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1328,7 +1330,7 @@ class ChannelsListResult:
     matching: dict[str, int | None]
     """Number of matching channels per node, across all pages. With `withRetained`, it counts only this page. Null for a node that did not respond in time."""
     warnings: list[str] | None = None
-    """Why the list may be incomplete, with one sentence for each node that is null in `matching`. Present with `withRetained` only."""
+    """Why the list may be incomplete. Each node that is null in `matching` has a sentence that begins with its name. Present with `withRetained` only."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1564,7 +1566,7 @@ class StreamsListResult:
     next_cursor: str | None
     """The `cursor` of the next page, or null on the last page."""
     warnings: list[str]
-    """Why the list may be incomplete, with one sentence for each node that is missing from it."""
+    """Why the list may be incomplete. Each missing node has a sentence that begins with its name."""
 
 
 @dataclass(frozen=True, kw_only=True)

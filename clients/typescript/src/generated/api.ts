@@ -662,7 +662,7 @@ export interface TokensRevokeParams {
   jti?: string | undefined;
   /** Applies the call to the tokens of all users in which this claim, such as `org` or `app_metadata.tenant`, has `value`. It cannot be combined with `user`, `sid` or `jti`. */
   claim?: string | undefined;
-  /** The value of `claim`. It also matches a number, or an item of a list. */
+  /** The value of `claim`. It also matches a number, a boolean, or an item of a list. */
   value?: string | undefined;
   /** How long the revocation lasts. The default is `clients.revocations.ttlSeconds`. Unless you give a shorter time than that, the revocation is extended to outlast the tokens that the nodes have seen. */
   ttlSeconds?: number | undefined;
@@ -686,7 +686,7 @@ export interface TokensRestoreParams {
   jti?: string | undefined;
   /** Applies the call to the tokens of all users in which this claim, such as `org` or `app_metadata.tenant`, has `value`. It cannot be combined with `user`, `sid` or `jti`. */
   claim?: string | undefined;
-  /** The value of `claim`. It also matches a number, or an item of a list. */
+  /** The value of `claim`. It also matches a number, a boolean, or an item of a list. */
   value?: string | undefined;
 }
 
@@ -1031,6 +1031,8 @@ export interface ChannelsListChannelsItem {
   nodes: number;
   /** Present with `withRetained` if the channel retains anything. */
   retained?: ChannelsListChannelsItemRetained | undefined;
+  /** The targets of its forwarding rules. Present with `withRetained` only. */
+  forwardsTo?: Array<string> | undefined;
 }
 
 export interface ChannelsListResult {
@@ -1040,7 +1042,7 @@ export interface ChannelsListResult {
   nextCursor: string | null;
   /** Number of matching channels per node, across all pages. With `withRetained`, it counts only this page. Null for a node that did not respond in time. */
   matching: Record<string, number | null>;
-  /** Why the list may be incomplete, with one sentence for each node that is null in `matching`. Present with `withRetained` only. */
+  /** Why the list may be incomplete. Each node that is null in `matching` has a sentence that begins with its name. Present with `withRetained` only. */
   warnings?: Array<string> | undefined;
 }
 
@@ -1236,7 +1238,7 @@ export interface StreamsListResult {
   streams: Array<StreamsListStreamsItem>;
   /** The `cursor` of the next page, or null on the last page. */
   nextCursor: string | null;
-  /** Why the list may be incomplete, with one sentence for each node that is missing from it. */
+  /** Why the list may be incomplete. Each missing node has a sentence that begins with its name. */
   warnings: Array<string>;
 }
 
