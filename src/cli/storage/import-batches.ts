@@ -6,7 +6,7 @@ import { parsePosition } from '../../core/history/log/position.js';
 import { CommandError, EXIT } from '../exit.js';
 import { ApiError, call } from '../remote/api-client.js';
 import type { Retrier } from '../remote/retrier.js';
-import { atLine, type LineOf, lineError } from './import-lines.js';
+import { atLine, type LineOf } from './import-lines.js';
 
 type Item = LineOf<'message'> | LineOf<'mapKey'>;
 
@@ -22,13 +22,12 @@ const BATCH_BYTES = 524_288;
 /** One line can cause these errors of a whole batch. The batch is then split, until the line is found or the parts fit. */
 const SPLITTING_ERRORS = ['too_large', 'invalid_argument', 'forbidden'];
 
+const emptyBatch = (): { items: Item[]; bytes: number } => ({ items: [], bytes: 0 });
+
 export class BatchImporter {
   readonly messages = { imported: 0, skipped: 0 };
   readonly mapKeys = { imported: 0, skipped: 0 };
-  private items: Item[] = [];
-  private bytes = 0;
-  /** The last message of each channel that the current batch has skipped, with the position of its earlier copy. */
-  private readonly duplicates = new Map<string, { number: number; position: string }>();
+  private batch = emptyBatch();
 
   constructor(
     private readonly api: Retrier,
@@ -37,28 +36,16 @@ export class BatchImporter {
   ) {}
 
   async add(item: Item): Promise<void> {
-    if (this.items.length === MAX_NAMES_PER_CALL || this.bytes + item.bytes > BATCH_BYTES) await this.flush();
-    this.items.push(item);
-    this.bytes += item.bytes;
+    if (this.batch.items.length === MAX_NAMES_PER_CALL || this.batch.bytes + item.bytes > BATCH_BYTES)
+      await this.flush();
+    this.batch.items.push(item);
+    this.batch.bytes += item.bytes;
   }
 
   async flush(): Promise<void> {
-    const { items } = this;
-    this.items = [];
-    this.bytes = 0;
+    const { items } = this.batch;
+    this.batch = emptyBatch();
     if (items.length > 0) await this.send(items);
-    await this.checkDuplicates();
-  }
-
-  /** A node remembers an idempotency key for some time after its message was erased, so a duplicate may no longer exist. */
-  private async checkDuplicates(): Promise<void> {
-    for (const [channel, { number, position }] of this.duplicates) {
-      const { messages } = await this.api
-        .call('history', { channel, before: `${parsePosition(position)!.offset + 1}`, limit: 1 })
-        .catch((error) => Promise.reject(atLine(number, error)));
-      if (messages[0]?.position !== position) throw lineError(number, noLongerStored(channel));
-    }
-    this.duplicates.clear();
   }
 
   private async send(items: readonly Item[]): Promise<void> {
@@ -98,12 +85,21 @@ export class BatchImporter {
       if (error !== undefined) failed.push([item, new ApiError(error)]);
       else if (position === null) failed.push([item, new CommandError(EXIT.refused, notStored(item.channel))]);
       else totals[duplicate || applied === false ? 'skipped' : 'imported']++;
-      if (item.kind === 'message' && duplicate && position)
-        this.duplicates.set(item.channel, { number: item.number, position });
     };
     for (const [i, item] of messages.entries()) record(item, results[i]);
     for (const [i, item] of mapKeys.entries()) record(item, mapResults[i]);
+    // A node remembers an idempotency key after its message was erased, so each channel's last duplicate must still exist.
+    const duplicates = new Map(messages.flatMap(({ channel }, i) => (results[i].duplicate ? [[channel, i]] : [])));
+    for (const [channel, i] of duplicates)
+      await this.checkStored(channel, results[i].position).catch((error) => failed.push([messages[i], error]));
     return failed.sort(([a], [b]) => a.number - b.number);
+  }
+
+  private async checkStored(channel: string, position?: string | null): Promise<void> {
+    if (!position) return;
+    const before = `${parsePosition(position)!.offset + 1}`;
+    const { messages } = await this.api.call('history', { channel, before, limit: 1 });
+    if (messages[0]?.position !== position) throw new CommandError(EXIT.refused, noLongerStored(channel));
   }
 
   /** The checksum keeps two lines apart if they had the same position in different channels and the user has merged those. */
