@@ -2,7 +2,6 @@
 import { crc32 } from 'node:zlib';
 import type { ApiError as ErrorFields } from '../../api/methods/error.js';
 import { MAX_NAMES_PER_CALL } from '../../api/methods/params.js';
-import { parsePosition } from '../../core/history/log/position.js';
 import { CommandError, EXIT } from '../exit.js';
 import { ApiError, call } from '../remote/api-client.js';
 import type { Retrier } from '../remote/retrier.js';
@@ -97,7 +96,7 @@ export class BatchImporter {
 
   private async checkStored(channel: string, position?: string | null): Promise<void> {
     if (!position) return;
-    const before = `${parsePosition(position)!.offset + 1}`;
+    const before = `${Number(position.split(':').at(-1)) + 1}`;
     const { messages } = await this.api.call('history', { channel, before, limit: 1 });
     if (messages[0]?.position !== position) throw new CommandError(EXIT.refused, noLongerStored(channel));
   }
