@@ -29,7 +29,7 @@ let lastKey = 0;
 const isRunning = (trace) => trace !== null && trace.after !== null;
 const newestFirst = (events) => events.map((event) => ({ ...event, key: ++lastKey })).reverse();
 
-// The trace also ends by itself, so a failure needs no handling.
+// The trace also expires, so a failure needs no handling.
 addEventListener('pagehide', () => stop(current).catch(noteError));
 
 export function trace() {

@@ -28,7 +28,7 @@ const respondsOverTls = (url: string) =>
       .end(),
   );
 
-/** The deployment does not route to the console, so this puts the API in the place of its backend, as an operator would. */
+/** The deployment does not route to the console, so this replaces its backend with the API, as an operator would. */
 async function startCaddy(t, api: string): Promise<string> {
   const folder = temporaryDirectory(t);
   const [port] = await claimPorts(1);

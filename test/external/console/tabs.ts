@@ -22,7 +22,7 @@ export const column = (page: Page, title: string) => page.locator(`td[data-label
 /** Makes the page poll now, as it does when its tab becomes visible. */
 export const refresh = (page: Page) => page.evaluate("document.dispatchEvent(new Event('visibilitychange'))");
 
-/** Waits until a column has exactly these texts. */
+/** Waits until a column has exactly these values. */
 export const shows = (page: Page, title: string, texts: readonly string[]) =>
   until(async () => String(await column(page, title)) === String(texts), `the column ${title} to be ${texts}`);
 

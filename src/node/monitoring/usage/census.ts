@@ -1,5 +1,5 @@
 /**
- * Sums the subscriptions and the stored bytes of each channel group by visiting all channels now and then. Keeping these sums
+ * Sums the subscriptions and the stored bytes of each channel group by visiting all channels periodically. Keeping these sums
  * current would slow every subscribe and write, and a reload of the groups would need the same visit.
  */
 import { isPatternName, patternOf } from '../../../core/channels/pattern.js';

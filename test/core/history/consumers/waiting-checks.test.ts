@@ -97,7 +97,7 @@ t.test('A leaving node fails the wait, so that the caller continues on another n
   t.strictSame(results, ['unavailable']);
 });
 
-t.test('A wait ends soon after its caller has gone', async (t) => {
+t.test('A wait ends soon after its caller has disconnected', async (t) => {
   const { stage, wait } = withJobs();
   const results = wait(stage.replicas[1], 0, 60_000, () => true);
   stage.run(1200);

@@ -20,7 +20,7 @@ const app = { id: '1', key: 'key', secret: 'only-for-this-test-0123456789abcdef'
 const bind = { port: 0, bind: '127.0.0.1' };
 const lines = [];
 const nodes = [];
-/** The time of the limits, which stands still unless a test advances it. */
+/** The time of the limits, which is paused unless a test advances it. */
 let limitTime = 0;
 /** The timers of the usage figures run only when a test calls them. */
 const periodTimers = new Set();
