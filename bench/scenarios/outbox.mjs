@@ -138,7 +138,9 @@ const KINDS = {
     return result;
   },
 };
-const ROWS_BY_KIND = { publish: 10_000, 'map.set': 4000, broadcast: 4000, 'tokens.revoke': 400 };
+const ROWS_BY_KIND = { publish: 6000, 'map.set': 1500, broadcast: 1500, 'tokens.revoke': 200 };
+/** The warm-up is limited by time, because an earlier release needs many times as long for the same rows. */
+const WARM_UP_MS = quick ? 0 : 1200;
 
 /** Inserts 100 rows per second, and measures the time until a subscriber has each of them. */
 async function trickle({ client, servers, lumesh }, channel, rows) {
@@ -230,7 +232,7 @@ export const OUTBOX = {
   'outbox-kinds': {
     title: 'Kinds of outbox rows',
     description:
-      'Three nodes with disks drain a backlog of each kind: 10,000 publishes to one durable channel, 4,000 keys of one durable map, 4,000 broadcasts to two durable channels, and 400 revocations. Each has a warm-up of half its size.',
+      'Three nodes with disks drain a backlog of each kind: 6,000 publishes to one durable channel, 1,500 keys of one durable map, 1,500 broadcasts to two durable channels, and 200 revocations. Each has a warm-up of at least 1.2 seconds.',
     systems: [RELAY],
     metrics: Object.fromEntries(Object.keys(KINDS).map((kind) => [kind, higher(`Rows per second, \`${kind}\``)])),
     run: withDatabase(
@@ -239,7 +241,8 @@ export const OUTBOX = {
         for (const [kind, drainKind] of Object.entries(KINDS)) {
           if (process.env.BENCH_CASES?.split(',').includes(kind) === false) continue;
           const rows = ROWS_BY_KIND[kind] / (quick ? 4 : 1);
-          await drainKind(system, `warm-${kind}`, rows / 2);
+          const warmAt = performance.now() + WARM_UP_MS;
+          for (let i = 0; performance.now() < warmAt; i++) await drainKind(system, `warm-${i}-${kind}`, rows / 5);
           rates[kind] = (await drainKind(system, kind, rows)).perSecond;
         }
         return rates;
