@@ -1,5 +1,7 @@
+import assert from 'node:assert/strict';
 import t from 'tap';
 import { writeMapInOrder } from '../../../src/core/mesh/ordered-map-writes.js';
+import { SeededRandom } from '../../../src/sim/world/random.js';
 import { contentOf, MapStage, setOf } from '../../sim/stages/map-stage.js';
 
 const removeOf = (key: string) => ({ op: 'remove', key }) as const;
@@ -9,7 +11,7 @@ function setUp(rule = {}) {
   const stage = new MapStage(rule, { nodes: 3 });
   const [leader, second, third] = stage.replicasOf('m');
   /** `change` alters each write that the core receives. */
-  const start = (index, writes, { change = (write) => write, canHalt = true } = {}) => {
+  const start = (index, writes, { change = (write) => write, canHalt = true, call = '' } = {}) => {
     const outcomes = [];
     const node = stage.node(index);
     const { maps, components } = node.mesh;
@@ -20,7 +22,7 @@ function setUp(rule = {}) {
       },
       rules: { canHaltPublishes: () => canHalt },
     };
-    const keyed = writes.map((write, i) => ({ ...write, idempotencyKey: `lumesh-retry:${i}` }));
+    const keyed = writes.map((write, i) => ({ ...write, idempotencyKey: `lumesh-retry:${call}${i}` }));
     stage.sim.time.turn(node, () =>
       writeMapInOrder(target, components.ports.clock, 'm', keyed, (all) => outcomes.push(...all)),
     );
@@ -78,4 +80,34 @@ t.test('Ordered map writes: a retried batch takes effect once and in order after
     t.strictSame(contentOf(stage.read(second)), expected);
     t.equal(logs.find('m').lastOffset, 60, 'a snapshot, and each write except the first removal');
   }
+});
+
+t.test('Ordered map writes: concurrent batches of a nearly full map stop at their first failure', async (t) => {
+  const seen = new Set();
+  for (let seed = 1; seed <= 5; seed++) {
+    const random = new SeededRandom(seed, 'batches');
+    const { stage, leader, second, third, start, finish } = setUp({ maxKeys: 6, changes: 1000 });
+    const follower = stage.follower(leader);
+    stage.follow(leader, follower);
+    const batches = Array.from({ length: 40 }, (_, batch) => {
+      const writes = Array.from({ length: random.integer(2, 12) }, (_, i) => {
+        const key = `k${random.below(10)}`;
+        return random.chance(0.3) ? removeOf(key) : setOf(key, `${batch}:${i}`);
+      });
+      stage.run(random.pick([0, 1, 5, 100]));
+      return { writes, outcomes: start(random.pick([leader, second, third]), writes, { call: `${batch}:` }) };
+    });
+    const verdicts = batches.map(({ outcomes }) => finish(outcomes));
+    stage.run(2000);
+    const values = follower.changes.map(({ data }) => Buffer.from(data).toString());
+    for (const [batch, { writes }] of batches.entries()) {
+      const applied = writes.flatMap(({ op }, i) =>
+        op === 'set' && verdicts[batch][i] === 'applied' ? `${batch}:${i}` : [],
+      );
+      const stored = values.filter((value) => value.startsWith(`${batch}:`));
+      assert.deepEqual(stored, applied, `seed ${seed}, batch ${batch}: ${verdicts[batch]} stored ${stored}`);
+    }
+    for (const verdict of verdicts.flat()) seen.add(verdict);
+  }
+  t.strictSame([...seen].sort(), ['applied', 'key_not_found', 'limit', 'unavailable']);
 });
