@@ -142,6 +142,8 @@ export class MeshError extends Error {
   declare readonly scriptCode?: number;
   /** The channel group, if the kind is `group_limited`. */
   declare readonly group?: string;
+  /** All channels whose names begin with one of these belong to that group. */
+  declare readonly groupPrefixes?: readonly string[];
 
   constructor(
     readonly kind: ErrorName,
@@ -180,10 +182,15 @@ export class ConnectionRefusal extends MeshError {
 export class GroupRefusal extends MeshError {
   override readonly executed = false;
   override readonly group: string;
+  override readonly groupPrefixes: readonly string[] | undefined;
 
-  constructor(message: string, limited: { readonly group: string; readonly retryAfterSeconds: number }) {
+  constructor(
+    message: string,
+    limited: { readonly group: string; readonly prefixes?: readonly string[]; readonly retryAfterSeconds: number },
+  ) {
     super('group_limited', message, limited.retryAfterSeconds);
     this.group = limited.group;
+    this.groupPrefixes = limited.prefixes;
   }
 }
 

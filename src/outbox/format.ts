@@ -23,14 +23,14 @@ export interface Call {
   readonly isBarrier: boolean;
   /** True for a barrier that only ends access. Consecutive ones do not wait for each other. */
   readonly onlyEndsAccess?: boolean;
-  /** Set if the call can share a batch, in which it is one item for each of its channels. */
+  /** Set if the call can share a batch. It then becomes one item for each of its channels. */
   readonly batching?: Batching;
   /** Set if the row must not be sent, because it is invalid or has no effect. */
   readonly outcome?: Outcome;
 }
 
 export interface Batching {
-  /** Only calls for the same list of a request share a batch. */
+  /** The request field that lists the items, such as `publishes`. Calls share a batch only if it is the same. */
   readonly list: string;
   /** False if the message bypasses the history of its channel. */
   readonly isStored: boolean;
@@ -63,8 +63,11 @@ export type Outcome =
   | {
       readonly kind: 'retry';
       readonly problem: string;
-      /** Set if `groupLimit` has refused the call. The row is sent again after the pause, and does not count as failing. */
-      readonly limit?: { readonly group: string; readonly pauseMs: number };
+      /**
+       * Set if `groupLimit` has refused the call. The row is sent again after the pause, and does not count as failing. The
+       * limit also applies to all channels whose names begin with one of the `prefixes`.
+       */
+      readonly limit?: { readonly pauseMs: number; readonly prefixes: readonly string[] };
     }
   | Failure;
 

@@ -13,7 +13,7 @@ import type { Channel, Entry } from './queue.js';
 /** A broadcast counts once for each of its channels. */
 const MAX_BATCH_WRITES = 500;
 const MAX_BATCH_BYTES = 256 * 1024;
-/** A channel that times out delays the other channels of its batch, so a batch grows in depth rather than in width. */
+/** A channel that times out delays the other channels of its batch, so their number is limited. */
 const MAX_BATCH_CHANNELS = 100;
 /** This is about half of a channel's share of the queue, so the relay reads more of its rows while a batch is in flight. */
 const MAX_RUN_ROWS = 200;
@@ -55,7 +55,7 @@ class Run {
     if (!batching?.isStored || batching.list !== this.batch.entries[0].call.batching?.list) return false;
     const earlier = batching.mapWrite && this.keys?.get(batching.mapWrite.key);
     if (earlier !== undefined && canChangeVerdict(earlier, batching.mapWrite!)) return false;
-    // A map's log has at least this many changes. If it had only the later write to a key, a retry could restore the older value.
+    // If a key is written twice, the whole run must fit into the map's log. A retry could otherwise restore the older value.
     return this.rows < (earlier !== undefined || this.repeatsKey ? MIN_MAP_SIZE : MAX_RUN_ROWS);
   }
 
@@ -80,7 +80,7 @@ class Plan {
   readonly batches: Batch[] = [];
   /** The channels of the rows so far. Null means that the channel's later rows must wait. */
   private readonly runs = new Map<Channel, Run | null>();
-  /** The batches that take the first rows of further channels. First attempts and retries do not share one. */
+  /** The batches that can take further channels, by `Batching.list`. The first map is for first attempts, the second for retries. */
   private readonly open = [new Map<string, Batch>(), new Map<string, Batch>()];
 
   /** Adds the row to a batch if it may be sent, and otherwise makes the later rows of its channels wait. */

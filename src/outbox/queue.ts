@@ -86,7 +86,7 @@ export class RowQueue {
     return this.entries.size === 0 && this.unsaved.size === 0;
   }
 
-  /** True if the outcomes should be saved now, because no other rows remain or because they take the room of new rows. */
+  /** True if the outcomes should be saved now, because no other rows remain or because they leave too little room for new rows. */
   get isSaveDue(): boolean {
     return this.entries.size === 0 || this.unsaved.size >= MAX_ROWS / 3;
   }
@@ -187,7 +187,7 @@ export class RowQueue {
         const { limit } = outcome;
         const failed = limit === undefined ? failures + 1 : failures;
         const dueAt = now + (limit?.pauseMs ?? backoffMs(failed));
-        if (limit !== undefined) this.limitedGroups.add(limit.group, channels, dueAt);
+        for (const prefix of limit?.prefixes ?? []) this.limitedGroups.add(prefix, dueAt);
         this.retries.set(row.id, { channels, isBarrier, failures: failed, dueAt });
         retried.add(row.id);
       } else {
@@ -209,7 +209,7 @@ export class RowQueue {
     this.unsaved.clear();
   }
 
-  /** A successor stays if it has been sent, which happens to the barriers that do not wait for each other. */
+  /** Keeps a successor that has been sent already, which is possible for barriers that do not wait for each other. */
   private removeWithSuccessors(ids: ReadonlySet<string>): void {
     const removed: Exclusions = { ids: [], channels: new Set(), prefixes: [], barrier: null };
     for (const [id, { call, isSent }] of this.entries) {

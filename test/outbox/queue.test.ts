@@ -90,7 +90,7 @@ t.test('RowQueue: sends every row, and only after the earlier barriers and rows 
       confirm: () => respond(inFlight.pop(), ({ isBarrier }) => (isBarrier ? SAVED_FIRST : CONFIRMED)),
       failOnB: () => respond(inFlight.pop(), ({ channels }) => (channels.includes('b') ? RETRY : CONFIRMED)),
       retry: () => respond(inFlight.shift(), () => RETRY),
-      limit: () => respond(inFlight.shift(), () => ({ ...RETRY, limit: { group: 'other', pauseMs: 50 } })),
+      limit: () => respond(inFlight.shift(), () => ({ ...RETRY, limit: { prefixes: ['b'], pauseMs: 50 } })),
       save: () => save(now),
       pause: () => queue.removeUnsent(),
     };
@@ -226,24 +226,21 @@ t.test('RowQueue: a rate limit delays only its channel, for the time that it nam
   }
 });
 
-t.test('RowQueue: a rate limit delays the other channels of its group, and no further ones', async (t) => {
-  const delayedBy = (refused: string[], ...others: string[]) => {
-    const calls = [refused, ...others.map((name) => [name])].map((channels) => ({ channels, isBarrier: false }));
+t.test('RowQueue: a rate limit delays the channels with the prefixes that it names, and no others', async (t) => {
+  const delayedBy = (...groupPrefixes: string[]) => {
+    const calls = ['a__1', 'a__2', 'a_b__1'].map((name) => ({ channels: [name], isBarrier: false }));
     const { queue, rows, read, send, finish, save } = setUp(calls);
+    const error = { code: 'group_limited', group: 'a', groupPrefixes, retry: true, retryAfterSeconds: 0.5 };
     queue.add(rows.slice(0, 1), ({ call }) => call, queue.exclusions(0));
-    finish(send()[0], { ...RETRY, limit: { group: 'a', pauseMs: 500 } });
+    finish(send()[0], LUMESH_FORMAT.refusal(429, { error }));
     save();
     read(499);
     send();
     read(500);
-    return send()
-      .flatMap(([{ call }]) => call.channels)
-      .filter((name) => !refused.includes(name));
+    return send().flatMap(([{ call }]) => call.channels);
   };
-  t.strictSame(delayedBy(['a:1'], 'a:2', 'ab:1', 'b:a:1'), ['a:2']);
-  t.strictSame(delayedBy(['chat.a.1', 'chat.a.2'], 'chat.a.3', 'chat.b.1'), ['chat.a.3']);
-  t.strictSame(delayedBy(['a:x:a'], 'a:x:ab', 'a:x:b'), []);
-  t.strictSame(delayedBy(['b:a:1', 'a:1'], 'b:a:2'), []);
+  t.strictSame(delayedBy('a__'), ['a__1', 'a__2']);
+  t.strictSame(delayedBy(), ['a__1']);
 });
 
 t.test('RowQueue: asks for more rows of a backlog before the channel is empty', async (t) => {

@@ -1,7 +1,7 @@
 /** The form in which version 2 reports an error. */
 import * as z from 'zod';
 import { ERRORS, type MeshError } from '../../errors.js';
-import { count, flag, type Infer, number, text } from './declaration.js';
+import { count, flag, type Infer, number, text, texts } from './declaration.js';
 import { ParameterError } from './parse.js';
 
 export const apiError = z
@@ -13,6 +13,7 @@ export const apiError = z
     retryAfterSeconds: number('How long to wait before the retry.').optional(),
     executed: flag('False if the call certainly had no effect. Otherwise it is absent.').optional(),
     group: text('The channel group that has exceeded its limit, if the code is `group_limited`.').optional(),
+    groupPrefixes: texts('All channels whose names begin with one of these belong to `group`.').optional(),
     scriptCode: count('The code with which a script refused the call.').optional(),
   })
   .meta({ title: 'ApiError' });
@@ -29,6 +30,7 @@ export function describeError(error: MeshError): ApiError {
     retryAfterSeconds: retryAfter,
     ...(error.executed === false && { executed: false }),
     ...(error.group !== undefined && { group: error.group }),
+    ...(error.groupPrefixes !== undefined && { groupPrefixes: error.groupPrefixes }),
     ...(error.scriptCode !== undefined && { scriptCode: error.scriptCode }),
   };
 }

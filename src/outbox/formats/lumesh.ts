@@ -109,8 +109,8 @@ function callOutcome({ method, isBarrier }: Call, result: JsonObject): Outcome |
 }
 
 /**
- * The next batch of a map waits until this one is deleted. A retry could otherwise undo later rows, because a suppressed write
- * leaves no entry in the map's log, and an applied one soon loses it.
+ * The next batch of a map waits until these rows are deleted. A retry could otherwise undo later rows, because a suppressed
+ * write leaves no entry in the map's log, and the entry of an applied write is soon trimmed.
  */
 function mapOutcome(result: unknown): Outcome | null {
   if (!isObject(result)) return null;
@@ -136,9 +136,11 @@ function barrierOutcome({ closed, unconfirmed }: JsonObject): Outcome | null {
 function errorOutcome(error: unknown): Outcome | null {
   if (!isObject(error) || typeof error.code !== 'string' || typeof error.retry !== 'boolean') return null;
   const problem = `${error.code}: ${error.message}`;
-  const { group, retryAfterSeconds } = error;
-  if (error.code === 'group_limited' && typeof group === 'string' && typeof retryAfterSeconds === 'number')
-    return { kind: 'retry', problem, limit: { group, pauseMs: Math.min(MAX_BACKOFF_MS, 1000 * retryAfterSeconds) } };
+  const { groupPrefixes, retryAfterSeconds } = error;
+  if (error.code === 'group_limited' && typeof retryAfterSeconds === 'number') {
+    const prefixes = listOf(groupPrefixes).filter((prefix) => typeof prefix === 'string');
+    return { kind: 'retry', problem, limit: { prefixes, pauseMs: Math.min(MAX_BACKOFF_MS, 1000 * retryAfterSeconds) } };
+  }
   const isPermanent = !error.retry && PERMANENT_ERRORS.includes(error.code);
   return { kind: isPermanent ? 'failed' : 'retry', problem };
 }

@@ -9,7 +9,7 @@ t.test('Outbox: a group at its limit delays only its own rows', { skip }, async 
   const postgres = await startPostgres();
   const node = await startNode('node-1', {
     history: [{ channels: ['*'], size: 1000, ttlSeconds: 3600 }],
-    channelGroups: ['{group}:*'],
+    channelGroups: ['{group}::*'],
     groupLimit: {
       overrides: [
         { groups: ['flood'], perSecond: 1 },
@@ -21,19 +21,20 @@ t.test('Outbox: a group at its limit delays only its own rows', { skip }, async 
   const api = `http://${node.addresses.api}`;
   const outbox = await createOutbox(t, postgres.url);
   // The backlog would take hours, and has more channels than a read can list.
-  await outbox.fill(25_000, "'flood:' || n");
+  await outbox.fill(25_000, "'flood::' || n || '-flood-' || n");
   await outbox.insert({ user: 'ann' }, 'tokens.revoke');
-  await outbox.fill(300, "'busy:1'");
-  await outbox.insert({ channels: ['flood:x', 'flood:y'], data: 0 }, 'broadcast');
-  await outbox.fill(300, "'quiet:1'");
+  await outbox.fill(300, "'busy::1'");
+  await outbox.insert({ channels: ['flood::x', 'flood::y'], data: 0 }, 'broadcast');
+  // The name of this group begins with that of the limited one.
+  await outbox.fill(300, "'flood:control::1'");
   const relay = outbox.relay([api]);
   await outbox.drained("id > 25000 AND method <> 'broadcast'");
   await relay.stop();
-  t.strictSame(await historyOf(api, 'quiet:1'), numbers(300));
+  t.strictSame(await historyOf(api, 'flood:control::1'), numbers(300));
   let busy: string[] | null = null;
   // Reads count toward the limit too.
   await until(async () => {
-    busy = await historyOf(api, 'busy:1').catch(() => null);
+    busy = await historyOf(api, 'busy::1').catch(() => null);
     return busy !== null;
   });
   t.strictSame(busy, numbers(300));

@@ -23,6 +23,8 @@ class ApiError:
     """False if the call certainly had no effect. Otherwise it is absent."""
     group: str | None = None
     """The channel group that has exceeded its limit, if the code is `group_limited`."""
+    group_prefixes: list[str] | None = None
+    """All channels whose names begin with one of these belong to `group`."""
     script_code: int | None = None
     """The code with which a script refused the call."""
 

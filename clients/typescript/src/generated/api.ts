@@ -15,6 +15,8 @@ export interface ApiError {
   executed?: boolean | undefined;
   /** The channel group that has exceeded its limit, if the code is `group_limited`. */
   group?: string | undefined;
+  /** All channels whose names begin with one of these belong to `group`. */
+  groupPrefixes?: Array<string> | undefined;
   /** The code with which a script refused the call. */
   scriptCode?: number | undefined;
 }

@@ -34,4 +34,18 @@ export class GroupPatterns {
     }
     return end === 0 ? null : channel.slice(start, end);
   }
+
+  /** Returns name prefixes that only the channels of this group have. A pattern without a separator yields none. */
+  prefixesOf(group: string): string[] {
+    return this.patterns.flatMap((pattern) => {
+      const start = pattern.prefix + group + pattern.separator;
+      // Another pattern could win for some of these names, with a longer prefix or with a separator that begins earlier.
+      const isContested = this.patterns.some(({ prefix, separator }) =>
+        prefix === pattern.prefix
+          ? separator.lastIndexOf(pattern.separator) > 0
+          : prefix.length > pattern.prefix.length && (prefix.startsWith(start) || start.startsWith(prefix)),
+      );
+      return pattern.separator === '' || isContested || this.groupOf(start) !== group ? [] : start;
+    });
+  }
 }
