@@ -3,14 +3,17 @@ import t, { type Test } from 'tap';
 import { CENTRIFUGO_FORMAT } from '../../../src/outbox/formats/centrifugo.js';
 import { startProxy } from '../../clients/http-proxy.js';
 import { startNode } from '../../node/cluster.js';
-import { createOutbox, historyOf, numbers, runCommand } from './fixture.js';
+import { createOutbox, historyOf, numbers, post, runCommand } from './fixture.js';
 import { postgresIsMissing, startPostgres } from './postgres.js';
 
 const test = (name: string, run: (t: Test) => Promise<void>) =>
   t.test(`Outbox: ${name}`, { skip: postgresIsMissing }, run);
 
 const postgres = postgresIsMissing ? null : await startPostgres();
-const history = [{ channels: ['stored:*'], size: 1000, ttlSeconds: 3600 }];
+const history = [
+  { channels: ['stored:*'], size: 1000, ttlSeconds: 3600 },
+  { channels: ['map:*'], map: {} },
+];
 const node = await startNode('node-1', { history });
 const api = `http://${node.addresses.api}`;
 t.teardown(() => Promise.all([postgres?.stop(), node.close()]));
@@ -101,4 +104,24 @@ test('another relay repeats the batch of a killed one without duplicates', async
   outbox.relay([api]);
   await outbox.drained();
   t.strictSame(await historyOf(api, 'stored:killed'), numbers(1000));
+});
+
+test('a retry does not apply a map write that was suppressed', async (t) => {
+  const outbox = await createOutbox(t, postgres.url);
+  const set = (key: string, data: string, more = {}) =>
+    outbox.insert({ channel: 'map:1', key, data, ...more }, 'map.set');
+  await set('a', 'first');
+  await set('b', 'second');
+  await set('c', 'suppressed', { only: 'exists', idempotencyKey: 'own' });
+  await set('c', 'last');
+  const proxy = await startProxy(t, api);
+  proxy.faults.push(undefined, 'reset');
+  outbox.relay([proxy.url]);
+  await outbox.drained();
+  t.match(proxy.calls[1].params, { ordered: true, mapWrites: [{}, { set: { data: 'suppressed' } }] });
+  const { entries } = await post(`${api}/v2/map.get`, { channel: 'map:1' });
+  t.strictSame(
+    entries.map(({ data }) => data),
+    ['first', 'second', 'last'],
+  );
 });
