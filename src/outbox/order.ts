@@ -15,7 +15,7 @@ const MAX_BATCH_WRITES = 500;
 const MAX_BATCH_BYTES = 256 * 1024;
 /** A channel that times out delays the other channels of its batch, so their number is limited. */
 const MAX_BATCH_CHANNELS = 100;
-/** This is about half of a channel's share of the queue, so the relay reads more of its rows while a batch is in flight. */
+/** This is at most about half of a channel's share of the queue, so the relay reads more of its rows while a batch is in flight. */
 const MAX_RUN_ROWS = 200;
 
 /** The rows of one request. */

@@ -17,8 +17,11 @@ const MAX_BYTES = 16 * 1024 * 1024;
 const MAX_CHANNELS = 50_000;
 /** The fraction of those rows and bytes that one channel may use, so that its backlog leaves room for the other channels. */
 const CHANNEL_SHARE = 1 / 8;
-/** Reads skip a channel that uses more than this fraction. */
-const REFILL_SHARE = CHANNEL_SHARE / 2;
+/**
+ * The fraction for the only channel in the queue, whose rate is limited by the number of reads and commits. It does not apply to a
+ * channel that sends one row at a time, because a revocation waits for the rows in the queue.
+ */
+const SOLE_CHANNEL_SHARE = 1 / 3;
 /** Maximum number of channels that a read skips, and of rows that wait for a retry. */
 const MAX_SKIPPED = 20_000;
 /** A retry that is overdue by this time is forgotten, because its row has probably been deleted. */
@@ -42,7 +45,7 @@ export interface Channel {
   /** Copied from the channel's last outcome. It is reset when the channel has no entries, because history rules can change. */
   allowsOrderedBatch: boolean;
   /**
-   * True if the table probably has more rows for this channel, because the queue stopped accepting them at `CHANNEL_SHARE`. It is
+   * True if the table probably has more rows for this channel, because the queue stopped accepting them at `maxShareOf`. It is
    * reset when the channel sets `isRefillDue`, so that one backlog causes only one early read.
    */
   hasBacklog: boolean;
@@ -77,6 +80,8 @@ export class RowQueue {
   private readonly unsaved = new Map<string, Finished>();
   private readonly retries = new LinkedMap<string, Retry>(MAX_SKIPPED);
   private readonly limitedGroups = new LimitedGroups();
+  /** A channel of the last outcome, if that allowed an ordered batch. The queue may have no rows of it at the moment. */
+  private batchedChannel: string | undefined;
   /** Number of rows that have ever been added. */
   added = 0;
   /** True if a channel with a backlog is about to run out of rows. Reading now overlaps with its last batches. */
@@ -112,7 +117,7 @@ export class RowQueue {
       if (now < retry.dueAt || this.entries.has(id)) exclude(excluded, id, retry);
       else if (now > retry.dueAt + FORGET_MS) this.retries.delete(id);
     }
-    for (const [channel, { share }] of this.channels) if (share > REFILL_SHARE) excluded.channels.add(channel);
+    for (const channel of this.channels.values()) if (!this.needsRefill(channel)) excluded.channels.add(channel.name);
     return excluded;
   }
 
@@ -124,7 +129,7 @@ export class RowQueue {
     const isBlocked = (channel: string): boolean =>
       excluded.channels.has(channel) ||
       excluded.prefixes.some((prefix) => channel.startsWith(prefix)) ||
-      (this.channels.get(channel)?.share ?? 0) > CHANNEL_SHARE;
+      (this.channels.get(channel)?.share ?? 0) > this.maxShareOf(channel);
     for (const row of rows) {
       // One read of broadcasts can have many times this number of channels.
       if (this.channels.size >= MAX_CHANNELS) break;
@@ -165,7 +170,9 @@ export class RowQueue {
         stopped.stop(call);
         if (!entry.isSent) continue;
       }
-      for (const channel of channels) channel.allowsOrderedBatch = isConfirmed && outcome.allowsOrderedBatch === true;
+      const allowsOrderedBatch = isConfirmed && outcome.allowsOrderedBatch === true;
+      for (const channel of channels) channel.allowsOrderedBatch = allowsOrderedBatch;
+      this.batchedChannel = allowsOrderedBatch ? call.channels[0] : undefined;
       this.unsaved.set(row.id, { row, call, failures, outcome });
       if (isConfirmed && outcome.isDeduplicated) this.remove(row.id);
       else mustBeSaved = true;
@@ -209,6 +216,15 @@ export class RowQueue {
     this.unsaved.clear();
   }
 
+  private maxShareOf(name: string): number {
+    return this.channels.size === 1 && name === this.batchedChannel ? SOLE_CHANNEL_SHARE : CHANNEL_SHARE;
+  }
+
+  /** Reads skip a channel until this is true. */
+  private needsRefill({ name, share }: Channel): boolean {
+    return share <= this.maxShareOf(name) / 2;
+  }
+
   /** Keeps a successor that has been sent already, which is possible for barriers that do not wait for each other. */
   private removeWithSuccessors(ids: ReadonlySet<string>): void {
     const removed: Exclusions = { ids: [], channels: new Set(), prefixes: [], barrier: null };
@@ -226,7 +242,7 @@ export class RowQueue {
     for (const channel of channels) {
       channel.rows++;
       channel.share += shareOf(row);
-      channel.hasBacklog ||= channel.share > CHANNEL_SHARE;
+      channel.hasBacklog ||= channel.share > this.maxShareOf(channel.name);
     }
   }
 
@@ -247,7 +263,7 @@ export class RowQueue {
       channel.rows--;
       channel.share -= shareOf(entry.row);
       if (channel.rows === 0) this.channels.delete(channel.name);
-      if (channel.hasBacklog && channel.allowsOrderedBatch && channel.share <= REFILL_SHARE) {
+      if (channel.hasBacklog && channel.allowsOrderedBatch && this.needsRefill(channel)) {
         channel.hasBacklog = false;
         this.isRefillDue = true;
       }

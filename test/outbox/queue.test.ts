@@ -244,15 +244,35 @@ t.test('RowQueue: a rate limit delays the channels with the prefixes that it nam
 });
 
 t.test('RowQueue: asks for more rows of a backlog before the channel is empty', async (t) => {
-  const { queue, read, send, finish } = setUp(Array(10).fill('a'), 1 << 19);
+  const { queue, read, send, finish } = setUp(Array(30).fill('a'), 1 << 19);
   read();
-  for (const expected of [false, false, true]) {
+  finish(send()[0]);
+  read();
+  t.equal(queue.added, 1 + 11);
+  for (const expected of [false, false, false, false, false, true]) {
     finish(send()[0]);
     t.equal(queue.isRefillDue, expected);
   }
   read();
   t.equal(queue.isRefillDue, false);
-  t.equal(queue.added, 8);
+  t.equal(queue.added, 7 + 11);
+});
+
+t.test('RowQueue: a channel gets a larger share only if it is alone and uses ordered batches', async (t) => {
+  const refillOf = (outcome: Outcome, ...others: string[]) => {
+    const { queue, read, send, finish, save } = setUp([...others, ...Array(30).fill('a')], 1 << 19);
+    read();
+    const added = queue.added;
+    for (let i = 0; i < 5; i++) {
+      finish(send().at(-1), outcome);
+      save();
+    }
+    read();
+    return queue.added - added;
+  };
+  t.equal(refillOf(CONFIRMED), 11);
+  t.equal(refillOf(CONFIRMED, 'b'), 5);
+  t.equal(refillOf({ ...CONFIRMED, allowsOrderedBatch: false }), 5);
 });
 
 t.test('RowQueue: limits the channels that it takes from one read', async (t) => {
