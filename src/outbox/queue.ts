@@ -165,7 +165,7 @@ export class RowQueue {
       const outcome = outcomes[i];
       const isConfirmed = outcome.kind === 'confirmed';
       if (!isConfirmed) {
-        // A row that follows a failed one has not had an attempt of its own.
+        // This does not count as an attempt for a row that follows a failed one.
         entry.isSent = !stopped.affects(call);
         stopped.stop(call);
         if (!entry.isSent) continue;
