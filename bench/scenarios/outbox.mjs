@@ -138,7 +138,7 @@ const KINDS = {
     return result;
   },
 };
-const ROWS_BY_KIND = { publish: 6000, 'map.set': 1500, broadcast: 1500, 'tokens.revoke': 200 };
+const ROWS_BY_KIND = { publish: 6000, 'map.set': 1500, broadcast: 1500, 'tokens.revoke': 300 };
 /** The warm-up is limited by time, because an earlier release needs many times as long for the same rows. */
 const WARM_UP_MS = quick ? 0 : 1200;
 
@@ -232,7 +232,7 @@ export const OUTBOX = {
   'outbox-kinds': {
     title: 'Kinds of outbox rows',
     description:
-      'Three nodes with disks drain a backlog of each kind: 6,000 publishes to one durable channel, 1,500 keys of one durable map, 1,500 broadcasts to two durable channels, and 200 revocations. Each has a warm-up of at least 1.2 seconds.',
+      'Three nodes with disks drain a backlog of each kind: 6,000 publishes to one durable channel, 1,500 keys of one durable map, 1,500 broadcasts to two durable channels, and 300 revocations. Each has a warm-up of at least 1.2 seconds.',
     systems: [RELAY],
     metrics: Object.fromEntries(Object.keys(KINDS).map((kind) => [kind, higher(`Rows per second, \`${kind}\``)])),
     run: withDatabase(
