@@ -270,6 +270,7 @@ function createListener(
     draining: () => guard.refusesConnections,
     refused: (address) => recordDrop(backplane, 'connection_limit', { address, limit: 'api.http.maxConnections' }),
     overloaded: () => recordPortOverload(backplane, 'api.port'),
+    sampled: (isCongested) => backplane.admission?.requests.reportPort(isCongested),
   });
 }
 

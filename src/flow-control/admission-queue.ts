@@ -23,6 +23,10 @@ const USER_MEMORY_FACTOR = 32;
 /** Expired waiters show an overload only if they are this share of the latest `EXPIRY_SAMPLES` waiters. */
 const OVERLOAD_EXPIRED_SHARE = 0.05;
 const EXPIRY_SAMPLES = 1024;
+/** A request with more operations than this noticeably lengthens the event-loop iterations that work on it. */
+const LARGE_OPERATIONS = 100;
+/** Large requests still start after one in this many samples of a congested port, so that a busy port cannot starve them. */
+const FREE_SAMPLE_PERIOD = 4;
 /** The connections that have stopped reading share one user's turns. */
 const STREAMS = Symbol('streams');
 
@@ -82,6 +86,8 @@ export class AdmissionQueue {
   private tickedAt: number;
   private isTicking = false;
   private isStartScheduled = false;
+  /** The number of consecutive samples that found the API port congested. */
+  private congestedSamples = 0;
   private sibling: AdmissionQueue | null = null;
 
   /** `groupOf` returns undefined if channels have no groups, and '' for a channel that is in none of them. */
@@ -128,6 +134,15 @@ export class AdmissionQueue {
     other.sibling = this;
   }
 
+  /**
+   * Holds back the large requests of channel groups while connections wait at the API port. Node.js accepts one connection per
+   * event-loop iteration, and large requests make the iterations long. The requests of all groups would then wait in the kernel,
+   * which gives no fair shares and drops connections from any caller.
+   */
+  reportPort(isCongested: boolean): void {
+    this.congestedSamples = isCongested ? this.congestedSamples + 1 : 0;
+  }
+
   isBusy(channel: string): boolean {
     return this.window.isBusy(channel);
   }
@@ -167,7 +182,9 @@ export class AdmissionQueue {
       groupBytes / GROUP_MEMORY_FACTOR,
       userBytes / USER_MEMORY_FACTOR,
     );
-    const usedBytes = this.waiters.bytes + (this.sibling?.sharedBytes ?? 0);
+    // One more large request of a group could otherwise take all the memory that is reserved for the other groups.
+    const addedBytes = groupBytes > 0 ? (waiter.bytes ?? 0) : 0;
+    const usedBytes = this.waiters.bytes + addedBytes + (this.sibling?.sharedBytes ?? 0);
     const isFull = waiter.bytes !== null && usedBytes + reservedBytes >= maxBytes + extraBytes;
     if (isTooSlow || isFull) this.refuse(waiter);
     else this.add(waiter);
@@ -241,12 +258,20 @@ export class AdmissionQueue {
       this.isStartScheduled = false;
       let left = Math.min(this.waiters.size, WAITERS_PER_ITERATION);
       while (left-- > 0 && !this.window.isFull) {
-        const hasStarted = this.waiters.startNext((channel) => this.window.hasRoomFor(channel), this.start);
+        const hasStarted = this.waiters.startNext(this.hasRoom, this.start);
         this.hasQuietWaiters &&= hasStarted && this.waiters.size > 0;
         if (!hasStarted) return;
       }
       this.scheduleStarts();
     });
+  }
+
+  private readonly hasRoom = (channel: Source['channel'], waiter: Waiter): boolean =>
+    this.window.hasRoomFor(channel) && !this.isHeldBack(waiter);
+
+  private isHeldBack(waiter: Waiter): boolean {
+    const isHolding = this.congestedSamples % FREE_SAMPLE_PERIOD !== 0;
+    return isHolding && (waiter.operations ?? 1) > LARGE_OPERATIONS && this.groupOfSource(waiter) !== undefined;
   }
 
   /** Returns the number of operations that the waiter began. */

@@ -14,7 +14,7 @@ export interface Source {
 }
 
 interface ChannelQueue<Item> {
-  /** It does not change while items wait, so a reload of the groups cannot reorder them. */
+  /** A channel keeps its group while items wait, so that a reload of `channelGroups` cannot reorder them. */
   readonly group: GroupQueue<Item>;
   /** The items and their arrival times, oldest first. */
   readonly items: MapQueue<Item, number>;
@@ -51,7 +51,7 @@ export interface Backlog {
   /** 0 without groups. */
   readonly groupBytes: number;
   readonly userBytes: number;
-  /** How long the channel's oldest item has waited, or the next channel of the group or user for its turn if that is longer. */
+  /** The longest of three waits: of the channel's oldest item, and of the group's and the user's next channel for its turn. */
   readonly waitedMs: number;
 }
 
@@ -64,7 +64,8 @@ interface Sized {
   readonly operations?: number;
 }
 
-type HasRoom = (channel: Source['channel']) => boolean;
+/** `item` is the oldest one of the channel. */
+type HasRoom<Item> = (channel: Source['channel'], item: Item) => boolean;
 
 const memoryOf = ({ bytes }: Sized): number => (bytes === null ? 0 : bytes + ITEM_BYTES);
 
@@ -138,7 +139,7 @@ export class FairQueue<Item extends Source & Sized> {
    * Removes the next item whose channel has room and passes it to `start`, which returns the number of operations that it
    * began. Returns false if there is no such item.
    */
-  startNext(hasRoom: HasRoom, start: (item: Item) => number): boolean {
+  startNext(hasRoom: HasRoom<Item>, start: (item: Item) => number): boolean {
     for (const user of [...this.users.values()].sort((a, b) => a.served - b.served)) {
       const channel = this.nextOfUser(user, hasRoom);
       if (channel === undefined) continue;
@@ -154,8 +155,11 @@ export class FairQueue<Item extends Source & Sized> {
     return false;
   }
 
-  /** Each skipped turn pays for an operation that has begun, so the cost per operation does not depend on the number of groups. */
-  private nextOfUser({ groups }: UserQueue<Item>, hasRoom: HasRoom): ChannelQueue<Item> | undefined {
+  /**
+   * Returns the next channel that has room. A group skips at most one turn for each operation that it has begun, so the cost per
+   * operation does not depend on the number of groups.
+   */
+  private nextOfUser({ groups }: UserQueue<Item>, hasRoom: HasRoom<Item>): ChannelQueue<Item> | undefined {
     for (;;) {
       let lowestDebt = Number.POSITIVE_INFINITY;
       for (let left = groups.size; left > 0; left--) {
@@ -169,16 +173,16 @@ export class FairQueue<Item extends Source & Sized> {
         if (channel !== undefined) return channel;
       }
       if (lowestDebt === Number.POSITIVE_INFINITY) return undefined;
-      // This passes over the rounds in which no group could start an item.
+      // Skip the rounds in which every group would still be in debt.
       for (const group of groups.values()) group.debt = Math.max(0, group.debt - lowestDebt);
     }
   }
 
   /** A channel without room loses its turn. */
-  private nextOfGroup({ channels }: GroupQueue<Item>, hasRoom: HasRoom): ChannelQueue<Item> | undefined {
+  private nextOfGroup({ channels }: GroupQueue<Item>, hasRoom: HasRoom<Item>): ChannelQueue<Item> | undefined {
     for (let left = channels.size; left > 0; left--) {
       const [name, channel] = this.takeTurn(channels);
-      if (hasRoom(name)) return channel;
+      if (hasRoom(name, channel.items.first()![0])) return channel;
     }
     return undefined;
   }

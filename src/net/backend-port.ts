@@ -13,6 +13,8 @@ import { openServer } from './listen.js';
 const HELD_DESCRIPTOR_SHARE = 1 / 4;
 /** A TLS or HTTP/2 client sends its request only after a handshake, which begins when its connection starts. */
 const HANDSHAKE_MS = 500;
+/** A port is congested if a new connection would wait longer than this. */
+const CONGESTED_WAIT_MS = 100;
 
 export interface BackendPortOptions {
   readonly socketOptions: ServerOpts;
@@ -22,6 +24,8 @@ export interface BackendPortOptions {
   room(): number;
   /** Called four times per second while the backlog is reduced, and for each held connection that is closed unread. */
   overloaded(): void;
+  /** Called four times per second, with true if new connections have to wait until the process accepts them. */
+  sampled?(isCongested: boolean): void;
 }
 
 export class BackendPort {
@@ -75,6 +79,7 @@ export class BackendPort {
     this.stopSampling();
     this.server.close();
     this.gate.expireAll();
+    this.options.sampled?.(false);
   }
 
   /** Adjusts the backlog. `ms` is the time since the previous call. */
@@ -91,6 +96,7 @@ export class BackendPort {
     // A server cannot listen twice, but another one can take over its socket. The waiting connections stay queued.
     if (limit.backlog !== before) this.server = this.createServer().listen(this.server, limit.backlog);
     if (limit.isReduced) this.options.overloaded();
+    this.options.sampled?.(waiting * ms > accepted * CONGESTED_WAIT_MS);
   }
 
   private createServer(): Server {

@@ -78,6 +78,37 @@ t.test(
   },
 );
 
+t.test("Admission: a group's large requests leave queue memory for the other groups", async (t) => {
+  const { resource, backend } = setup(32 * 1_000_000, groupOf);
+  const cluster = resource(1);
+  backend(cluster, { group: () => 'acme', batch: 1000, params: Buffer.alloc(300_000) }).send(10);
+  const light = backend(cluster, { group: (i) => i });
+  light.send(10);
+  t.equal(light.refused, 0);
+});
+
+/** Returns the numbers of large and small requests that start after each sample of the API port. */
+function startsAfter(samples, groups) {
+  const { requests, resource, backend, pass } = setup(undefined, groups);
+  const cluster = resource(10_000);
+  const [large, small] = [101, 100].map((batch) => backend(cluster, { user: `${batch}`, group: () => batch, batch }));
+  large.send(1000);
+  small.send(1000);
+  return samples.map((isCongested) => {
+    large.started = small.started = 0;
+    requests.reportPort(isCongested);
+    pass(250);
+    return [large.started > 0 && 'large', small.started > 0 && 'small'].filter(Boolean).join();
+  });
+}
+
+t.test("Admission: a congested port holds back the groups' large requests, but does not starve them", async (t) => {
+  const [held, free] = ['small', 'large,small'];
+  const samples = [true, false, true, true, true, true, true];
+  t.strictSame(startsAfter(samples, groupOf), [held, free, held, held, held, free, held]);
+  t.strictSame(startsAfter([true], undefined), [free]);
+});
+
 function queueOf(groupOfChannel = groupOf) {
   const steps = { count: 0 };
   // The queue reads the time once for each turn.

@@ -81,6 +81,25 @@ t.test('BackendPort: reads the length of its queue only if the event loop has no
     t.strictSame([await readsAfter('sleeps'), await readsAfter('is busy')], [0, 1], `round ${round}`);
 });
 
+t.test('BackendPort: reports congestion while connections wait for over 100 ms', async (t) => {
+  const reports = [];
+  let waiting = 0;
+  const sampled = (isCongested) => reports.push(isCongested);
+  const server = new BackendPort(
+    { socketOptions: {}, accept() {}, room: () => 1, overloaded() {}, sampled },
+    () => waiting,
+  );
+  await server.open('127.0.0.1', 0);
+  server.stopSampling();
+  server.sample(250);
+  for (waiting of [4, 5]) {
+    server.gate.accepted = 10;
+    server.sample(250);
+  }
+  server.close();
+  t.strictSame(reports, [false, false, true, false]);
+});
+
 t.test('BackendPort: reads nothing from a held connection, and counts it when it closes it', { skip }, async (t) => {
   let reports = 0;
   const started: Socket[] = [];

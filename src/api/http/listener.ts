@@ -1,7 +1,7 @@
 /** Listens on the API port, with or without TLS, and runs the timeout checks of all its connections. */
 import { Socket } from 'node:net';
 import type { Endpoint } from '../../net/address.js';
-import { BackendPort } from '../../net/backend-port.js';
+import { BackendPort, type BackendPortOptions } from '../../net/backend-port.js';
 import { KEEP_ALIVE_MS, settingError } from '../../net/listen.js';
 import { setSharedInterval } from '../../runtime/timers.js';
 import { withTimeout } from '../../runtime/with-timeout.js';
@@ -24,6 +24,7 @@ export interface ListenerOptions extends Omit<HttpConnectionDeps, 'server' | 'on
   refused(address: string): void;
   /** Called repeatedly while the port turns connections away because of an overload. */
   overloaded(): void;
+  readonly sampled?: BackendPortOptions['sampled'];
 }
 
 /** An object that checks its timeouts once per tick. */
@@ -72,6 +73,7 @@ export class HttpListener {
       accept: (socket) => this.accept(socket),
       room: () => options.maxConnections - this.connections.size,
       overloaded: options.overloaded,
+      sampled: options.sampled,
     });
   }
 
