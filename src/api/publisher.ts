@@ -17,6 +17,7 @@ import {
   type WriteSuccess,
 } from '../core/message/outcome.js';
 import type { PublishRefusal } from '../core/message/publish-refusal.js';
+import { convertOnce } from '../core/util/shared-value.js';
 import { type ErrorName, GroupRefusal, MeshError, notExecuted } from '../errors.js';
 import type { Backplane } from './backplane.js';
 import { describeError } from './methods/error.js';
@@ -125,7 +126,10 @@ function failureError({ kind, reason, problem, limited }: WriteFailure): MeshErr
   return kind === 'refused' ? notExecuted(error) : error;
 }
 
-export const refusalError = (refusal: PublishRefusal): MeshError => failureError(refusedResult(refusal));
+const errorOf = (refusal: PublishRefusal): MeshError => failureError(refusedResult(refusal));
+
+/** The items of a batch can share one refusal, and then also share its error. */
+export const refusalError = (refusal: PublishRefusal): MeshError => convertOnce(refusal, errorOf);
 
 export function receiptOf({ success, fail, unconfirmed, position, kind }: WriteSuccess): Receipt {
   const at = position === undefined ? null : formatPosition(position);
@@ -138,7 +142,7 @@ export function channelResultOf(
   error: MeshError | null,
   result: WriteSuccess,
 ): ResultOf<'batch'>['results'][number] {
-  if (error !== null) return { channel, error: describeError(error) };
+  if (error !== null) return { channel, error: convertOnce(error, describeError) };
   // The fields are listed because an object spread with added fields is slow.
   const { delivered, failed, unconfirmed, position, duplicate } = receiptOf(result);
   return { channel, delivered, failed, unconfirmed, position, duplicate };

@@ -7,12 +7,15 @@ import type { Config } from '../../config/schema.js';
 import { type GroupLimits, overloaded, type PublishRefusal } from '../../core/message/publish-refusal.js';
 import { recordDrop } from '../../core/monitoring/drop-reasons.js';
 import type { Clock, Log, Meter } from '../../core/ports.js';
+import { share } from '../../core/util/shared-value.js';
 import { TokenBucket } from '../../core/util/token-bucket.js';
 import { retainedText } from '../../runtime/retained.js';
 import type { ChannelUsage } from '../monitoring/usage/channel-usage.js';
 
-/** It is shorter than the burst, so a caller that retries somewhat late still gets its whole rate. */
+/** How long a group is refused. The pause is shorter than the burst, so a caller that retries late still gets its whole rate. */
 export const PAUSE_MS = 500;
+/** The time to retry is rounded up to a multiple of this, so that the items of a batch can share one refusal. */
+const RETRY_STEP_MS = 50;
 /** A bucket that was unused for this long is full, and can be forgotten. */
 const GENERATION_MS = 1000;
 export const MAX_GENERATION_GROUPS = 50_000;
@@ -29,6 +32,7 @@ interface Bucket {
   readonly perSecond: number;
   readonly tokens: TokenBucket;
   pausedUntil: number;
+  lastRefusal: PublishRefusal | null;
 }
 
 export class GroupLimit implements GroupLimits {
@@ -57,6 +61,8 @@ export class GroupLimit implements GroupLimits {
     const waitSeconds = bucket.tokens.take(now);
     if (waitSeconds === 0) return null;
     bucket.pausedUntil = now + Math.max(PAUSE_MS, waitSeconds * 1000);
+    // Each pause has its own refusals, so that the timeline records its first writes (metered-mesh.ts).
+    bucket.lastRefusal = null;
     recordDrop(this.deps, 'group_limit', { group: bucket.group, perSecond: bucket.perSecond }, 0);
     return this.refuse(bucket, now, 1);
   }
@@ -70,13 +76,19 @@ export class GroupLimit implements GroupLimits {
     return isRefused ? this.refuse(bucket, now, channels.length) : null;
   }
 
-  private refuse({ group, perSecond, pausedUntil }: Bucket, now: number, operations: number): PublishRefusal {
+  private refuse(bucket: Bucket, now: number, operations: number): PublishRefusal {
+    const { group, perSecond, pausedUntil, lastRefusal } = bucket;
     this.deps.meter.count('drops_total', operations, 'group_limit');
     this.deps.usage.limited(group, operations);
+    const steps = Math.max(1, Math.ceil(Math.round(pausedUntil - now) / RETRY_STEP_MS));
+    const retryAfterSeconds = (steps * RETRY_STEP_MS) / 1000;
+    if (lastRefusal?.limited?.retryAfterSeconds === retryAfterSeconds) return lastRefusal;
     const { reason, text } = overloaded(
       `the channel group ${group} has exceeded its limit of ${perSecond} operations per second on this node (groupLimit); retry later`,
     );
-    return { reason, text, limited: { group, retryAfterSeconds: Math.ceil(pausedUntil - now) / 1000 } };
+    bucket.lastRefusal = { reason, text, limited: { group, retryAfterSeconds } };
+    share(bucket.lastRefusal);
+    return bucket.lastRefusal;
   }
 
   /** Returns null if the channel has no limit. */
@@ -94,6 +106,7 @@ export class GroupLimit implements GroupLimits {
       perSecond,
       tokens: new TokenBucket(perSecond, perSecond, now),
       pausedUntil: 0,
+      lastRefusal: null,
     };
     if (now - this.generationAt >= GENERATION_MS || this.current.size >= MAX_GENERATION_GROUPS) {
       this.previous = this.current;

@@ -13,6 +13,7 @@ import type { MeshOptions } from '../../core/mesh-options.js';
 import type { MapFailure, MapWriteOutcome } from '../../core/message/map.js';
 import { refusedResult } from '../../core/message/outcome.js';
 import type { PublishRefusal } from '../../core/message/publish-refusal.js';
+import { MAX_RECORDED_CHANNELS } from '../../core/monitoring/publish-observer.js';
 import { NO_BODY, type PeerRequest } from '../../core/peers/request.js';
 import type { Ports, PublishBacklog } from '../../core/ports.js';
 import type { Admission } from '../../flow-control/admission.js';
@@ -31,7 +32,7 @@ export class MeteredMesh extends Mesh {
   /** For the node's own work, such as running deadlines, which no group's limit may delay. */
   readonly unlimitedMaps: MeshMaps;
   readonly groupLimit: GroupLimit;
-  /** Also counts the read as usage. `streams` does not call it, because it also serves live readers. */
+  /** Applies the limit to a read, and counts the read as usage. Callers of `streams` call it themselves, except for live reads. */
   readonly admitRead: Admit;
   private readonly waitingLogins: PeerRequest<null, number>;
 
@@ -51,7 +52,7 @@ export class MeteredMesh extends Mesh {
     };
     const admitWrite: Admit = (channel) => {
       const refusal = this.groupLimit.take(channel);
-      if (refusal !== null)
+      if (refusal !== null && isRecorded(this.parts, refusal))
         this.publishObserver?.refused({ channels: [channel], reason: refusal.reason, text: refusal.text });
       return refusal;
     };
@@ -91,12 +92,27 @@ export function backlogOf(routing: AdmissionQueue): PublishBacklog {
   };
 }
 
+const refusedWrites = new WeakMap<PublishRefusal, number>();
+
+/**
+ * Returns true for the first writes that share a refusal. The others get one record together, because a record for each item
+ * of a flood would be slow and would overwrite the records of the other groups.
+ */
+function isRecorded({ mesh }: MeshComponents, refusal: PublishRefusal): boolean {
+  const earlier = refusedWrites.get(refusal) ?? 0;
+  refusedWrites.set(refusal, earlier + 1);
+  if (earlier === MAX_RECORDED_CHANNELS)
+    mesh.publishObserver?.refused({ channels: [], reason: refusal.reason, text: refusal.text });
+  return earlier < MAX_RECORDED_CHANNELS;
+}
+
 /** Counts the publishes that wait for a channel's history. The core reports the others to the backlog if they wait. */
 function meteredPublish(parts: MeshComponents, requests: AdmissionQueue, groupLimit: GroupLimit): Publish {
   return (message, options, done = null) => {
     const { channel, data } = message;
     const limited = groupLimit.take(channel);
     if (limited !== null) {
+      if (!isRecorded(parts, limited)) return limited;
       const kind = parts.ruleFor(channel) === null ? 'plain' : options?.skipHistory ? 'unstored' : 'stored';
       parts.mesh.publishObserver?.begin(message, kind, options?.isBulk)?.end(refusedResult(limited));
       return limited;
