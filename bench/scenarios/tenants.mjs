@@ -1,6 +1,8 @@
 /** How one tenant's flood affects the publishes of the other tenants, with and without `groupLimit`. */
-import { Agent, request } from 'node:http';
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { httpCaller } from '../clients/http-caller.mjs';
 import { higher, lower, percentile, quick } from '../lib/measure.mjs';
 import { OfferedLoad } from '../lib/offered-load.mjs';
 import { killAll, temporaryFolder } from '../lib/process.mjs';
@@ -32,73 +34,102 @@ async function startCluster(settings) {
   return { ...cluster, stop: () => killAll(cluster.servers) };
 }
 
-/** Returns a function that posts a body to the nodes in turn, without retries, and resolves with true for status 200. */
-function caller({ apis }, method) {
-  const agent = new Agent({ keepAlive: true, timeout: 4000 });
-  const options = { agent, host: '127.0.0.1', method: 'POST', path: `/v2/${method}` };
-  const headers = { 'content-type': 'application/json' };
-  let calls = 0;
-  return (body) =>
-    new Promise((resolve) => {
-      const respond = (response) => response.resume().on('close', () => resolve(response.statusCode === 200));
-      request({ ...options, headers, port: apis[calls++ % apis.length] }, respond)
-        .on('error', () => resolve(false))
-        .end(body);
+/** Runs the flood in its own process, so that it does not delay the measured calls in this one. */
+async function withFlood({ apis }, use) {
+  const child = fork(new URL('../clients/batch-flood-process.mjs', import.meta.url));
+  child.once('exit', (code) => {
+    if (code) throw new Error(`the flooding process exited with status ${code}`);
+  });
+  try {
+    return await use(async (options) => {
+      child.send({ ports: apis, batch: BATCH, data: DATA, ...options });
+      return (await once(child, 'message'))[0];
     });
+  } finally {
+    child.disconnect();
+  }
 }
 
-function batchesOf(system, tenant) {
-  const publishes = Array.from({ length: BATCH }, (_, user) => ({ channel: `${tenant}:user.${user}`, data: DATA }));
-  const [post, body] = [caller(system, 'batch'), Buffer.from(JSON.stringify({ publishes }))];
-  return new OfferedLoad(() => post(body));
-}
-
-function otherTenants(system) {
-  const post = caller(system, 'publish');
+/** Returns a function that publishes for the other tenants for some seconds, and resolves with the outcome of each publish. */
+function otherTenants({ apis }) {
+  const post = httpCaller(apis, 'publish');
   let sent = 0;
-  return async () => {
-    const channel = `tenant${sent % OTHER_TENANTS}:user.${sent++ % 5}`;
-    const startedAt = performance.now();
-    return (await post(JSON.stringify({ channel, data: DATA }))) ? performance.now() - startedAt : null;
+  return async (seconds) => {
+    const outcomes = [];
+    const load = new OfferedLoad(async () => {
+      const channel = `tenant${sent % OTHER_TENANTS}:user.${sent++ % 5}`;
+      const startedAt = performance.now();
+      const problem = await post(JSON.stringify({ channel, data: DATA }));
+      outcomes.push({ problem, ms: performance.now() - startedAt });
+      return true;
+    });
+    await load.offer(OTHERS_PER_SECOND, seconds);
+    while (load.pending > 0) await sleep(20);
+    return outcomes;
   };
 }
 
-/** Adds the delay of each publish of the other tenants to `delays`, or null if it failed, while `flood` runs. */
-async function observe(publish, seconds, delays, flood) {
-  const others = new OfferedLoad(async () => {
-    delays.push(await publish());
-    return true;
-  });
-  await Promise.all([others.offer(OTHERS_PER_SECOND, seconds), flood?.load.offer(flood.rate, seconds)]);
-  while (others.pending + (flood?.load.pending ?? 0) > 0) await sleep(20);
+/** Returns the number of failed publishes, and prints their errors. */
+function countLost(outcomes) {
+  const problems = outcomes.flatMap(({ problem }) => problem ?? []);
+  for (const problem of new Set(problems))
+    console.log(`  ${problems.filter((one) => one === problem).length} publishes failed with ${problem}`);
+  return problems.length;
 }
 
-const lostOf = (delays) => delays.filter((ms) => ms === null).length;
-const quantileOf = (delays, fraction) =>
-  percentile(
-    delays.filter((ms) => ms !== null),
-    fraction,
-  ) ?? 0;
+function delayOf(outcomes, fraction) {
+  const delays = outcomes.flatMap(({ problem, ms }) => (problem === null ? ms : []));
+  return percentile(delays, fraction) ?? 0;
+}
 
-async function measure(system, hasLimit) {
+/** `observe` resolves with the outcomes of the other tenants' publishes, during a flood if it is given a tenant. */
+const CASES = {
+  async limited(observe) {
+    // The nodes compile the path of a refusal, and compact what the capacity run has stored.
+    await observe(duration(8), 'limited');
+    const [quiet, flooded] = [[], []];
+    for (let turn = 0; turn < TURNS; turn++) {
+      quiet.push(...(await observe(duration(3))));
+      flooded.push(...(await observe(duration(3), 'limited')));
+    }
+    const [quietP99, limitP99] = [delayOf(quiet, 0.99), delayOf(flooded, 0.99)];
+    const medians = { quietP50: delayOf(quiet, 0.5), limitP50: delayOf(flooded, 0.5) };
+    return { lostWithLimit: countLost(flooded), ...medians, quietP99, limitP99, ratio: limitP99 / quietP99 };
+  },
+
+  async unlimited(observe) {
+    // The flood must outlast the 8 seconds after which a waiting batch is refused.
+    const outcomes = await observe(duration(12), 'unlimited');
+    return { lost: countLost(outcomes), p50: delayOf(outcomes, 0.5), p99: delayOf(outcomes, 0.99) };
+  },
+};
+
+function selectedCases() {
+  const known = Object.keys(CASES);
+  const names = process.env.BENCH_CASES?.split(',') ?? known;
+  const unknown = names.find((name) => !known.includes(name));
+  if (unknown !== undefined) throw new Error(`BENCH_CASES contains "${unknown}"; expected some of ${known.join(',')}`);
+  return known.filter((name) => names.includes(name));
+}
+
+async function measure(system, flood, cases) {
   const publish = otherTenants(system);
-  const [unlimited, limited] = [batchesOf(system, 'unlimited'), batchesOf(system, 'limited')];
-  await unlimited.saturate(NODES, duration(4));
-  const capacity = BATCH * (await unlimited.saturate(2 * NODES, duration(4)));
-  const rate = quick ? 20 : (MULTIPLE * capacity) / BATCH;
-  const [quiet, withLimit, withoutLimit] = [[], [], []];
-  // The nodes compile the path of a refusal, and compact what the capacity run has stored.
-  await observe(publish, duration(12), [], hasLimit ? { load: limited, rate } : null);
-  for (let turn = 0; hasLimit && turn < TURNS; turn++) {
-    await observe(publish, duration(3), quiet, null);
-    await observe(publish, duration(3), withLimit, { load: limited, rate });
-  }
-  // The flood must outlast the 8 seconds after which a waiting batch is refused.
-  await observe(publish, duration(12), withoutLimit, { load: unlimited, rate });
-  const result = { capacity, lost: lostOf(withoutLimit), p50: quantileOf(withoutLimit, 0.5) };
-  if (!hasLimit) return result;
-  const [quietP99, limitP99] = [quantileOf(quiet, 0.99), quantileOf(withLimit, 0.99)];
-  return { ...result, lostWithLimit: lostOf(withLimit), quietP99, limitP99, ratio: limitP99 / quietP99 };
+  const warmUp = flood({ tenant: 'unlimited', concurrency: NODES, seconds: duration(4) });
+  await Promise.all([warmUp, publish(duration(2))]);
+  const capacity = await flood({ tenant: 'unlimited', concurrency: 2 * NODES, seconds: duration(4) });
+  const rate = quick ? 20 * BATCH : MULTIPLE * capacity;
+  let lowestRate = rate;
+  const observe = async (seconds, tenant) => {
+    const [outcomes, offered = rate] = await Promise.all([
+      publish(seconds),
+      tenant && flood({ tenant, rate, seconds }),
+    ]);
+    lowestRate = Math.min(lowestRate, offered);
+    return outcomes;
+  };
+  const result = {};
+  for (const name of cases) Object.assign(result, await CASES[name](observe));
+  return { capacity, multiple: lowestRate / capacity, ...result };
 }
 
 export const tenants = {
@@ -110,9 +141,13 @@ export const tenants = {
   ],
   metrics: {
     capacity: higher('Capacity, publishes per second'),
+    multiple: higher('Slowest flood as a multiple of the capacity'),
     lost: lower('Without a limit: failed publishes of the others', { aim: { limit: 0 } }),
     p50: lower('Without a limit: median delay of the others, ms'),
+    p99: lower('Without a limit: p99 of the others, ms'),
     lostWithLimit: lower('With a limit: failed publishes of the others', { aim: { limit: 0 } }),
+    quietP50: lower('Quiet cluster: median, ms'),
+    limitP50: lower('With a limit: median of the others, ms'),
     quietP99: lower('Quiet cluster: p99, ms'),
     limitP99: lower('With a limit: p99 of the others, ms'),
     ratio: lower('With a limit: p99 as a multiple of the quiet one', { aim: { limit: 2 } }),
@@ -120,9 +155,10 @@ export const tenants = {
   run(start, name) {
     // An earlier release has no `groupLimit`.
     const hasLimit = name === 'lumesh';
+    const cases = selectedCases().filter((one) => hasLimit || one !== 'limited');
     return using(
       () => start(hasLimit ? WITH_LIMIT : {}),
-      (system) => measure(system, hasLimit),
+      (system) => withFlood(system, (flood) => measure(system, flood, cases)),
       180_000,
     );
   },
