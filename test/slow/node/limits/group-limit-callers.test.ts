@@ -81,3 +81,9 @@ t.test('groupLimit: operations share a refusal only within one pause, and are no
   t.not(refusalAfter(1000), first);
   t.equal(refusalAfter(999).limited.retryAfterSeconds, 0.05);
 });
+
+t.test('groupLimit: new groups do not end the pause of another one', async (t) => {
+  limitTime += 5000;
+  for (const group of ['paused', 'x', 'y', 'z']) t.equal(groupLimit.take(`${group}:a`), null);
+  t.match(groupLimit.take('paused:a'), { limited: { group: 'paused' } });
+});
