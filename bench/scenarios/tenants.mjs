@@ -47,6 +47,8 @@ async function withFlood({ apis }, use) {
     });
   } finally {
     child.disconnect();
+    // The CPU time of a child that is still running would be reported as that of other programs.
+    await once(child, 'exit');
   }
 }
 
