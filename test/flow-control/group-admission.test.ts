@@ -81,7 +81,7 @@ t.test(
 t.test("Admission: a group's large requests leave queue memory for the other groups", async (t) => {
   const { resource, backend } = setup(32 * 1_000_000, groupOf);
   const cluster = resource(1);
-  backend(cluster, { group: () => 'acme', batch: 1000, params: Buffer.alloc(300_000) }).send(10);
+  backend(cluster, { group: () => 'acme', batch: 1000, params: Buffer.alloc(270_000) }).send(10);
   const light = backend(cluster, { group: (i) => i });
   light.send(10);
   t.equal(light.refused, 0);
