@@ -32,7 +32,7 @@ class Payload extends Component {
 export const payload = ({ data, base64 }) => h(Payload, { data, base64 });
 
 /**
- * Returns a test for whether a text contains the search, in any case.
+ * Returns a test for whether a string contains the search text, ignoring case.
  * @param {string} search
  */
 export function containing(search) {

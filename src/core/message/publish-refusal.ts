@@ -3,6 +3,8 @@
 /** Describes a refusal by the `groupLimit` setting, which concerns one channel group and says nothing about the node's load. */
 export interface GroupLimited {
   readonly group: string;
+  /** All channels whose names begin with one of these belong to the group. */
+  readonly prefixes?: readonly string[];
   readonly retryAfterSeconds: number;
 }
 

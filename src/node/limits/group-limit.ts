@@ -24,7 +24,7 @@ export interface GroupLimitDeps {
   readonly clock: Pick<Clock, 'now'>;
   readonly log: Log;
   readonly meter: Pick<Meter, 'count'>;
-  readonly usage: Pick<ChannelUsage, 'groupOf' | 'limited'>;
+  readonly usage: Pick<ChannelUsage, 'groupOf' | 'limited' | 'patterns'>;
 }
 
 interface Bucket {
@@ -86,7 +86,8 @@ export class GroupLimit implements GroupLimits {
     const { reason, text } = overloaded(
       `the channel group ${group} has exceeded its limit of ${perSecond} operations per second on this node (groupLimit); retry later`,
     );
-    bucket.lastRefusal = { reason, text, limited: { group, retryAfterSeconds } };
+    const prefixes = this.deps.usage.patterns.prefixesOf(group);
+    bucket.lastRefusal = { reason, text, limited: { group, prefixes, retryAfterSeconds } };
     share(bucket.lastRefusal);
     return bucket.lastRefusal;
   }

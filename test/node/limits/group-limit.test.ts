@@ -46,7 +46,11 @@ t.test('GroupLimit: refuses a whole call only if all its channels belong to the 
   t.equal(limit.refuseAll(['acme:a', 'acme:b']), null);
   t.equal(accepted('acme:a', 12), 10);
   pass(200);
-  t.strictSame(limit.refuseAll(['acme:a', 'acme:b']).limited, { group: 'acme', retryAfterSeconds: 0.3 });
+  t.strictSame(limit.refuseAll(['acme:a', 'acme:b']).limited, {
+    group: 'acme',
+    prefixes: ['acme:'],
+    retryAfterSeconds: 0.3,
+  });
   for (const channels of [[], ['acme:a', 'globex:a'], ['acme:a', 'lobby']]) t.equal(limit.refuseAll(channels), null);
   t.match(seen, { drops: 4, warnings: [{ reason: 'group_limit', group: 'acme' }] });
   pass(PAUSE_MS - 200);
