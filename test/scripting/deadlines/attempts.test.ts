@@ -94,8 +94,8 @@ t.test('Deadlines: a shutdown finishes the running handlers and claims no others
   script.advance(1000_000);
   await service.received(1);
   const written: string[] = [];
-  const write = mesh.maps.write.bind(mesh.maps);
-  mesh.maps.write = (channel, change, done) =>
+  const write = mesh.unlimitedMaps.write.bind(mesh.unlimitedMaps);
+  mesh.unlimitedMaps.write = (channel, change, done) =>
     write(channel, change, (outcome) => {
       written.push(`${change.op} ${change.key} ${outcome.ok}`);
       done(outcome);

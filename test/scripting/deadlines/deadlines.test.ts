@@ -78,8 +78,8 @@ t.test('Deadlines: a poll reads only the values that have changed, and notices r
   await lua('for i = 1, 100 do deadlines.set(i, 100000) end');
   await advance(1);
   const read: string[] = [];
-  const original = mesh.maps.read.bind(mesh.maps);
-  mesh.maps.read = (channel, query, done) =>
+  const original = mesh.unlimitedMaps.read.bind(mesh.unlimitedMaps);
+  mesh.unlimitedMaps.read = (channel, query, done) =>
     original(channel, query, (outcome) => {
       if (outcome.ok && query.key === undefined) read.push(...outcome.state.entries.map(({ key }) => key));
       done(outcome);
