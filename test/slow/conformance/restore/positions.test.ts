@@ -4,6 +4,7 @@ import t, { type Test } from 'tap';
 import { callApi } from '../../../adapters/centrifuge/map-copy.js';
 import { lumeshClient } from '../../../api/grpc/lumesh-client.js';
 import { openWith, tokenOf } from '../../../node/tokens.js';
+import { until } from '../../../support/until.js';
 import { type History, KEPT, producer, restoredHistories, streamRequest } from './histories.js';
 import { RestorableCluster } from './restorable-cluster.js';
 import {
@@ -31,7 +32,12 @@ async function consumerAt(cluster: RestorableCluster, { name, positions }: Histo
 }
 
 async function cursorOf(cluster: RestorableCluster, id: { channel: string; consumer: string }): Promise<number> {
-  const list = await cluster.call('consumers.list', { channel: id.channel, limit: 1000 });
+  let list = { consumers: [], unconfirmed: [] };
+  // On a busy machine, the leader can miss the timeout of this request.
+  await until(async () => {
+    list = await cluster.call('consumers.list', { channel: id.channel, limit: 1000 });
+    return list.unconfirmed.length === 0;
+  }, "a response from the channel's leader");
   return streamPosition(list.consumers.find(({ consumer }) => consumer === id.consumer).position).offset;
 }
 
