@@ -143,7 +143,7 @@ export class MeshError extends Error {
   /** The channel group, if the kind is `group_limited`. */
   declare readonly group?: string;
   /** All channels whose names begin with one of these belong to that group. */
-  declare readonly groupPrefixes?: readonly string[];
+  declare readonly groupPrefixes?: readonly string[] | undefined;
 
   constructor(
     readonly kind: ErrorName,
