@@ -203,6 +203,8 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await rows.first().getByText('many:00777').waitFor();
     await page.getByText('many:07770').click();
     await page.locator('#channels h1').getByText('many:07770').waitFor();
+    for (const text of ['no history', 'Has local subscribers'])
+      await page.locator('#channels').getByText(text).first().waitFor();
     t.match(
       await page.locator('#channels').innerText(),
       /1 subscriber.*node-1\s+1.*Has local subscribers.*no history/s,
@@ -220,7 +222,8 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await post(node, '/v1/mesh/publish', { c: 'stored.1', d: 'remember me' });
     const { page, browserErrors } = await open(t, `${node.addresses.api}`);
     await page.goto(`http://${node.addresses.api}/#channels/stored.1`);
-    await page.locator('#channels').getByText('remember me').waitFor();
+    for (const text of ['remember me', 'Replicas:', /1 client present/i])
+      await page.locator('#channels').getByText(text).first().waitFor();
     const shown = await page.locator('#channels').innerText();
     t.match(shown, /Replicas: node-\d \(1 message, leader\), node-\d \(1 message\); \d+ bytes each/);
     t.match(shown, /stored\.\*\s+\d+ messages, for up to \d+ min\s+Not durable/);
