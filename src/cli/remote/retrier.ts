@@ -10,7 +10,7 @@ const DEFAULT_PAUSE_SECONDS = 0.25;
 
 export class Retrier {
   private progressAt = 0;
-  /** A wrong address must not keep the command waiting, so it is retried only if the node has responded before. */
+  /** A connection failure is retried only if the node has responded before, so that a wrong address fails at once. */
   private hasResponded = false;
 
   constructor(readonly options: ClientOptions) {}

@@ -42,7 +42,7 @@ const node = await startNode('node-1', {
   servers: [{ port: 0, bind: '127.0.0.1', entry }],
 });
 t.teardown(() => node.close());
-/** The time of the limits, which stands still unless a test advances it. */
+/** The time of the limits, which is paused unless a test advances it. */
 let limitTime = 0;
 const { groupLimit } = node.mesh;
 groupLimit.deps = { ...groupLimit.deps, clock: { now: () => limitTime } };

@@ -14,7 +14,7 @@ export interface AcknowledgementWait extends Omit<Request<'isAcknowledged'>, 'op
 type Send = (request: Request<'isAcknowledged'>, done: AcknowledgementWait['done']) => void;
 
 /**
- * Divides the wait into short ones, as `Puller` does. The result is false only if the leader has said so at the end of
+ * Divides the wait into short ones, as `Puller` does. The result is false only if the leader reports that at the end of
  * the wait, so an outage or a stopping node causes an error instead.
  */
 export function awaitAcknowledgement({ clock, tuning }: CoreContext, send: Send, wait: AcknowledgementWait): void {
