@@ -6,7 +6,7 @@ import { Pattern } from '../core/channels/pattern.js';
 import { type ChannelRules, patternsOf } from './channel-rules.js';
 import type { Subject } from './claims.js';
 
-/** The limits of an API user. They travel as JSON to the client's node. */
+/** The channels and client users to which an API user is restricted. They are sent as JSON to the client's node. */
 export interface ClientScope {
   /** The patterns of `access.users[].channels`. */
   readonly channels: readonly string[];

@@ -58,11 +58,14 @@ export function hasUnscopedProxy(options: ListenerOptions, kind: 'subscribe' | '
   });
 }
 
-/** Returns false for the bundled scripts and their edited copies, which allow every channel that no rule denies. */
+/**
+ * Returns true if the script itself decides which channels a client can read. The bundled scripts and their edited
+ * copies do not, because they allow every channel that no rule denies.
+ */
 function decidesItself({ protocol, isLoopback }: ListenerFacts, usage: ScriptUsage): boolean {
   const { sources, optionsRead, callbacks } = usage;
-  // Early versions of access.lua are recognized by reading the `subscribe` option, which an unrelated module of that name
-  // does not do.
+  // Early versions of access.lua do not set `usesAccessModule`. They read the `subscribe` option, which distinguishes
+  // them from an unrelated module with the same name.
   if (usage.usesAccessModule || (sources.has('access.lua') && optionsRead.has('subscribe'))) return false;
   if (protocol !== 'centrifuge') return true;
   const [entry = ''] = sources.values();

@@ -57,8 +57,8 @@ export const claimKeysOf = (claims: Claims): string[] =>
   flattenClaims(claims).map(([claim, value]) => keyOf({ user: '', claim, value }).key);
 
 /**
- * A connection keeps these small integers in place of its token's claims. A collision closes a connection whose client can then
- * connect again, because a login compares the claims themselves.
+ * Returns the hash that a connection stores in place of a claim of its token. After a collision, a revocation closes an
+ * unrelated connection. That client can connect again, because a login compares the claims themselves.
  */
 export const claimHash = (claim: string, value: string): number => crc32(`${claim}\n${value}`) | 0;
 

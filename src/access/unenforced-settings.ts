@@ -214,8 +214,8 @@ function missingEnforce({ protocol, options, usage }: CheckedScript): Omission[]
 }
 
 /**
- * Returns the advice for turning the setting off. It states its condition, because a script that relies on the setting
- * would then admit everyone.
+ * Returns the advice for turning the setting off. The advice says when that is safe, because a script that relies on
+ * the setting would admit everyone without it.
  */
 const exemption = ({ inherited }: ListenerOption): string =>
   `Only if the script needs neither this setting nor the access module, ${inherited ? 'set the listener option inherit_clients to false' : 'remove the option'} instead`;

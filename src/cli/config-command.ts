@@ -22,7 +22,10 @@ type Print = (text: string) => void;
 type ScriptOption = Config['servers'][number]['options'][number];
 
 const SECRET = '(secret)';
-/** The defaults of these settings are not printed, because node/checks/missing-settings.ts treats an explicit value differently. */
+/**
+ * The settings whose defaults are not printed. The output can be loaded as a configuration, and
+ * node/checks/missing-settings.ts would then take a printed default for the operator's choice.
+ */
 const CHOICES = /^(access\.metrics|servers\.\d+\.(bind|apps\.\d+\.channelPrefix))$/;
 
 /**

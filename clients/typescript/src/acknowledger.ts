@@ -3,11 +3,13 @@
 import { LumeshError } from './error.js';
 import { sleep } from './time.js';
 
-/** A batch waits this long for the previous request. The limit keeps one lost response from delaying other jobs. */
+/**
+ * The longest time that a batch waits for the previous request, so that one lost response does not delay other jobs.
+ */
 const MAX_WAIT_SECONDS = 0.05;
 
 interface Batch {
-  /** Each job keeps its slot until it is acknowledged, so the concurrency limits their number. */
+  /** The worker's concurrency limits the number of leases, because each job keeps its slot until it is acknowledged. */
   readonly leases: string[];
   readonly stored: Promise<unknown>;
 }

@@ -71,7 +71,10 @@ function isCausedByNames({ code, field, message }: LumeshError): boolean {
 
 const failAll = (channels: string[], error: api.ApiError): Results => channels.map((channel) => ({ channel, error }));
 
-/** Returns one of the errors if every channel has failed temporarily. A group's limit says nothing about the other parts. */
+/**
+ * Returns one of the errors if every channel has failed temporarily. `group_limited` does not count, because the
+ * remaining parts of the broadcast may belong to other groups.
+ */
 function outageOf(results: Results): api.ApiError | undefined {
   const errors = results.map((result) => ('error' in result ? result.error : undefined));
   return errors.every((error) => error?.retry && error.group === undefined) ? errors[0] : undefined;

@@ -67,7 +67,7 @@ interface AttemptLimits {
   readonly isRetry: boolean;
 }
 
-/** The turn that a call holds from its first `group_limited` until it ends. */
+/** A call's permission to retry (group-turns.ts). The call holds it from its first `group_limited` until it ends. */
 interface Turn {
   release: Release | null;
 }
@@ -166,7 +166,8 @@ export class Transport {
         if (!(error instanceof LumeshError && (error.retry || error.code === 'invalid_response'))) throw error;
         lastError = error;
         failover.recordFailure(error);
-        // Concurrent calls that fail on the same node move on by one node, not by one each. The node of a limited group is healthy.
+        // Switch to the next node, unless a concurrent call has already done so. Stay after `group_limited`, because
+        // that error does not mean that the node is unhealthy.
         if (this.current === node && error.group === undefined) this.current = (node + 1) % this.endpoints.length;
       } finally {
         release?.();
@@ -193,7 +194,7 @@ export class Transport {
     if (code === 'unreachable' && (failures < this.endpoints.length || retryAfterSeconds > maxSeconds))
       return backoffSeconds(failures);
     const jitter = (Math.random() / 2) * Math.max(Math.min(retryAfterSeconds, maxSeconds - retryAfterSeconds), 0);
-    // With a growing delay, a limited group would not get the rate that it is allowed.
+    // Do not increase the delay after `group_limited`, or the group would stay below its allowed rate.
     return Math.max(backoffSeconds(group === undefined ? failures : 1), retryAfterSeconds + jitter);
   }
 

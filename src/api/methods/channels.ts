@@ -89,7 +89,8 @@ export const CHANNEL_METHODS = {
       'A user with `channels` patterns must pass a `prefix` or `match` that lies within them. With `withRetained`, the same applies to `prefix`, or else to the part of `match` before its first `*`.',
     roles: ['read'],
     allowsScripts: true,
-    // A cursor of the retained channels can be any stored name that has the prefix.
+    // With `withRetained`, the caller needs access to the whole prefix, because the returned cursor can be any stored
+    // name with that prefix, even one that does not match the pattern.
     channels: ({ prefix, match, withRetained }) => [
       withRetained || match === '' ? `${prefix || match.split('*')[0]}*` : match,
     ],

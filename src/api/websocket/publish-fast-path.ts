@@ -16,7 +16,10 @@ export interface PublishForm {
   readonly middle: string;
   /** The text between the data and the ID. */
   readonly beforeId: string;
-  /** True if this version keeps a string such as "[1]" distinct from an array, which only the general parser does. */
+  /**
+   * True if this API version distinguishes the string "[1]" from the array [1]. The fast path cannot record that
+   * difference, so it leaves text that may be JSON to the general parser.
+   */
   readonly keepsStrings?: boolean;
   /** Returns the response up to its ID. */
   response(delivered: number, failed: number): string;

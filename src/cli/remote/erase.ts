@@ -93,7 +93,7 @@ function distinctPrefixes(given: readonly string[]): string[] {
 
 function problemOf(prefix: string): string | null {
   if (prefix.includes('*')) return 'give the start of the names without *, such as "org1:"';
-  // Only a separator remains if a shell variable is unset.
+  // Refuse a bare separator, which results from a prefix such as "$TENANT:" if the shell variable is unset.
   if (!/[\p{L}\p{N}]/u.test(prefix)) return 'it must contain a letter or a digit';
   if (!/[:/.|#@_-]$/.test(prefix))
     return 'it must end in a separator (one of : / . | # @ _ -), so that org1 cannot erase org10';

@@ -4,8 +4,8 @@ import type { MethodName, ResultOf } from '../../api/methods/table.js';
 import { type ClientOptions, callMethod, notAnApi, unreachable, withNumericCode } from './api-client.js';
 
 /**
- * A field that each result has, or null if the result is empty. It reveals a wrong address at which another server responds
- * with JSON. For a list, it is the field with the items.
+ * For each method, a field that its result always has, or null if the result is empty. For a list, it is the field with
+ * the items. If the field is missing, the address belongs to another server that responds with JSON.
  */
 const REQUIRED_FIELDS = {
   publish: 'delivered',

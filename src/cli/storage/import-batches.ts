@@ -87,7 +87,8 @@ export class BatchImporter {
     };
     for (const [i, item] of messages.entries()) record(item, results[i]);
     for (const [i, item] of mapKeys.entries()) record(item, mapResults[i]);
-    // A node remembers an idempotency key after its message was erased, so each channel's last duplicate must still exist.
+    // Check that each channel's last duplicate is still stored. A node remembers an idempotency key after its message
+    // was erased, so `duplicate` alone does not prove that.
     const duplicates = new Map(messages.flatMap(({ channel }, i) => (results[i].duplicate ? [[channel, i]] : [])));
     for (const [channel, i] of duplicates)
       await this.checkStored(channel, results[i].position).catch((error) => failed.push([messages[i], error]));
@@ -101,7 +102,10 @@ export class BatchImporter {
     if (messages[0]?.position !== position) throw new CommandError(EXIT.refused, noLongerStored(channel));
   }
 
-  /** The checksum keeps two lines apart if they had the same position in different channels and the user has merged those. */
+  /**
+   * Returns the publish for a line. Its key includes a checksum of the payload, because two lines can have the same
+   * position if the user has merged several channels into one.
+   */
   private publishOf(line: LineOf<'message'>): object {
     const idempotencyKey = `${this.keyPrefix}:${line.position}:${crc32(line.text ?? line.base64!)}`;
     return { channel: line.channel, idempotencyKey, ...payloadOf(line) };

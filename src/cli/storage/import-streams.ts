@@ -12,7 +12,7 @@ interface Request {
   readonly method: 'GET' | 'PUT' | 'POST';
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Buffer;
-  /** A stream with another state responds with status 409. */
+  /** Set if status 409 is an expected response, because the stream may already exist in another state. */
   readonly mayConflict?: true;
 }
 
@@ -45,11 +45,15 @@ export class StreamImporter {
       if (target?.closed) await this.send(target, { method: 'POST', headers: { 'stream-closed': 'true' } });
   }
 
-  /** Creates the stream. Returns false if it exists, unless it is empty or an earlier run of this import has left it open. */
+  /**
+   * Creates the stream if it is missing, and returns true if the import may append to it. An existing stream qualifies
+   * if it is empty, or if an earlier run of this import has left it open.
+   */
   private async open(line: Append): Promise<boolean> {
     const { status } = await this.send(line, { method: 'PUT', mayConflict: true });
     if (status !== 200) return status === 201;
-    // An append that skips ahead stores nothing, and its response tells how far this producer has come.
+    // Find out whether an earlier run has appended. An append with a sequence number that is too high stores nothing,
+    // and its response has the number that the stream expects from this producer.
     const headers = this.stamp(Number.MAX_SAFE_INTEGER);
     const probe = await this.send(line, { method: 'POST', headers, body: '0', mayConflict: true });
     if (Number(probe.headers.get('producer-expected-seq')) > 0) return true;

@@ -6,8 +6,8 @@ import { CommandError, EXIT } from '../exit.js';
 import type { WorkerSlot } from './worker-slot.js';
 
 /**
- * A supervisor of 0.16.0 passes this flag, and its workers remove it. Both sides do the same here, because an upgrade or a
- * rollback can replace only the workers.
+ * The supervisor passes this flag, and the workers remove it. Both steps remain as in 0.16.0, because an upgrade or a
+ * rollback can replace the workers while the supervisor keeps running.
  */
 const CLEAR_ADVERTISE = 'cluster.advertise=';
 

@@ -30,7 +30,7 @@ export function channels() {
   const search = param('find').trim();
   const filter = search.includes('*') ? { match: search } : { prefix: search };
   const list = query(load, { filter, cursor: cursorOf('after'), limit: pageSize(PAGE) });
-  // Without the pools, a job queue is listed as a durable channel.
+  // The worker pools identify the job queues. Until they have loaded, a job queue is listed as a durable channel.
   const jobChannels = new Set(query(listPools).data?.map(({ channel }) => channel));
   return [
     h('h1', {}, 'Channels'),

@@ -36,7 +36,7 @@ const LAST_COLUMNS = [
   column('Position', 'position', ({ position }) => mono(position), null),
 ];
 
-/** The key of a section is its type of consumer, and the parameter of its pager. */
+/** The sections of the page, by type of consumer. The type is also the name of the pager's parameter. */
 const SECTIONS = {
   pull: {
     title: 'Worker pools',

@@ -19,7 +19,8 @@ const unconfirmed = new Map();
 const channelsIn = (name) => address.params.get(name) ?? address.subject;
 
 function channelField(id, name, placeholder) {
-  // An empty parameter would be removed, which would bring the link's channel back.
+  // Move the link's channel into the parameters. Otherwise, clearing a field would remove its parameter, and the field
+  // would show the link's channel again.
   const onInput = ({ currentTarget }) => {
     const both = { channels: channelsIn('channels'), to: channelsIn('to') };
     address.subject = '';

@@ -139,7 +139,7 @@ export function show({ state, data, error, loadedAt }, view, { title, trouble } 
   try {
     return h('div', {}, problem, h('div', attributes, view(data, state !== 'loading')));
   } catch (bug) {
-    // The previous view would otherwise stay on the screen.
+    // Show the error instead of throwing it, which would leave the previous view on the screen.
     noteError(bug);
     return h('div', {}, errorLine(new Error(`The console cannot show this data: ${bug}`), null));
   }

@@ -33,7 +33,7 @@ export async function poll() {
   const hasGap = Date.now() - (mesh.past.at(-1)?.at ?? 0) > MAX_GAP_MS;
   const [nodes, recorded] = await Promise.all([
     listAll('nodes.list', 'nodes', { gone: true }),
-    // The console works without them.
+    // Ignore a failure, because the console works without the recorded samples.
     hasGap ? listAll('nodes.samples', 'nodes').catch(() => []) : [],
   ]);
   if (hasGap) {

@@ -46,7 +46,8 @@ class Broadcast:
         size = self._sizes.pop()
         self.result.results.extend(part.results)
         errors = [one.error for one in part.results if isinstance(one, api.PublishFailure) and one.error.retry]
-        # The limit of one group says nothing about the other parts.
+        # Stop if the whole part has failed temporarily. Continue after `group_limited`, because the remaining parts may
+        # belong to other groups.
         if size > 1 and len(errors) == size and all(error.group is None for error in errors):
             self._stop(errors[0])
 

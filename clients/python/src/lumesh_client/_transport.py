@@ -50,7 +50,7 @@ class Cluster:
 
     def retry_delay(self, error: LumeshError, failures: int, max_seconds: float = float("inf")) -> float:
         """Returns the delay after a number of failures. It is random, so that backends do not retry in step."""
-        # With a growing delay, a limited group would not get the rate that it is allowed.
+        # Do not increase the delay after `group_limited`, or the group would stay below its allowed rate.
         doublings = min(failures - 1, 16) if error.group is None else 0
         backoff = min(FIRST_BACKOFF_SECONDS * 2.0**doublings, MAX_BACKOFF_SECONDS)
         backoff *= random.uniform(0.5, 1)
@@ -251,8 +251,8 @@ class Attempts(Generic[ResultT]):
         if not error.retry and error.code != "invalid_response":
             return None
         nodes = len(self._cluster.endpoints)
-        # Concurrent calls that fail on the same node move on by one node, not by one each. The node of a limited
-        # group is healthy.
+        # Switch to the next node, unless a concurrent call has already done so. Stay after `group_limited`, because
+        # that error does not mean that the node is unhealthy.
         if self._cluster.current == self._node and error.group is None:
             self._cluster.current = (self._node + 1) % nodes
         self._failures += 1

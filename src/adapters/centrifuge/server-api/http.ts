@@ -18,7 +18,7 @@ import { errorFields, SERVER_METHODS } from './methods.js';
 /** Centrifugo methods that are not implemented. They get error 104 instead of HTTP status 404. */
 const UNSUPPORTED_METHODS = ['rpc'];
 const METHOD_NAMES = Object.keys(SERVER_METHODS);
-/** The node starts all commands of an ordered batch in one iteration of the event loop. */
+/** Limits an ordered batch, because the node starts all its commands in one iteration of the event loop. */
 const MAX_ORDERED_BATCH = 1000;
 
 export class ServerApi {

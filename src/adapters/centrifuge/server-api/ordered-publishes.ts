@@ -24,7 +24,8 @@ export function publishOrdered(
     const ordered: OrderedWrites<CallResult> = {
       count: publishes.length,
       maxInFlight,
-      // A message that bypasses the history takes another route than its neighbors.
+      // A message that bypasses the history takes another route, so it could overtake its neighbors or be overtaken.
+      // Both it and the next message therefore wait for all earlier results.
       awaited: (index) => (publishes[index].skipsHistory || publishes[index - 1]?.skipsHistory ? index : 0),
       start(index, cancellation, finish) {
         const haltsIfFull = halts && index < publishes.length - 1;
