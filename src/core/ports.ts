@@ -101,8 +101,8 @@ export interface Loss {
   /** Null if the channel is unknown or the subscription is a pattern. */
   readonly channel: string | null;
   /**
-   * True for a channel with history. Subscribers that track a position or have `Subscriber.gap` have then been notified
-   * already.
+   * True for a channel with history. In that case, the subscribers that track a position or implement `Subscriber.gap`
+   * have already been notified.
    */
   readonly hasHistory: boolean;
 }

@@ -25,7 +25,7 @@ const OVERLOAD_EXPIRED_SHARE = 0.05;
 const EXPIRY_SAMPLES = 1024;
 /** A request with more operations than this noticeably lengthens the event-loop iterations that work on it. */
 const LARGE_OPERATIONS = 100;
-/** Large requests still start after one in this many samples of a congested port, so that a busy port cannot starve them. */
+/** During a congestion of the API port, every Nth sample lets large requests start, so that they do not starve. */
 const FREE_SAMPLE_PERIOD = 4;
 /** The connections that have stopped reading share one user's turns. */
 const STREAMS = Symbol('streams');
@@ -182,7 +182,8 @@ export class AdmissionQueue {
       groupBytes / GROUP_MEMORY_FACTOR,
       userBytes / USER_MEMORY_FACTOR,
     );
-    // One more large request of a group could otherwise take all the memory that is reserved for the other groups.
+    // If the group already has waiting requests, count this request's bytes too. One more large request could otherwise
+    // take all the memory that is reserved for the other groups.
     const addedBytes = groupBytes > 0 ? (waiter.bytes ?? 0) : 0;
     const usedBytes = this.waiters.bytes + addedBytes + (this.sibling?.sharedBytes ?? 0);
     const isFull = waiter.bytes !== null && usedBytes + reservedBytes >= maxBytes + extraBytes;

@@ -155,7 +155,7 @@ export class Admission {
     });
   }
 
-  /** A request for several groups shares the turns of the channels that are in no group. */
+  /** Returns the group that all the channels belong to. A request for several groups counts as having no group (''). */
   private commonGroupOf(channels: readonly string[]): string | undefined {
     const { groupOf } = this.options;
     const group = groupOf?.(channels[0]);

@@ -48,10 +48,13 @@ interface UserQueue<Item> {
 export interface Backlog {
   readonly channelItems: number;
   readonly channelBytes: number;
-  /** 0 without groups. */
+  /** The memory of the group's waiting items, or 0 if channels have no groups. */
   readonly groupBytes: number;
   readonly userBytes: number;
-  /** The longest of three waits: of the channel's oldest item, and of the group's and the user's next channel for its turn. */
+  /**
+   * The longest of three waiting times: how long the channel's oldest item has waited, and how long the group's next
+   * channel and the user's next channel have waited for their turns.
+   */
   readonly waitedMs: number;
 }
 

@@ -23,7 +23,7 @@ const groupKey = ({ user, group }: Source): string => `group ${group} ${String(u
 const channelKey = (source: Source): string =>
   source.channel === undefined ? `bulk ${groupKey(source)}` : `channel ${source.channel}`;
 
-/** Each `Source` that is passed to this class has its `group`, even if it has a channel. */
+/** Callers must set the `group` of each `Source`, because this class does not derive it from the channel. */
 export class OverloadCauses {
   private readonly refusedAt = new LinkedMap<string, number>(MAX_CAUSES);
   private heavyGroups: ReadonlySet<Group> = new Set();

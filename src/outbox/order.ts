@@ -15,7 +15,10 @@ const MAX_BATCH_WRITES = 500;
 const MAX_BATCH_BYTES = 256 * 1024;
 /** A channel that times out delays the other channels of its batch, so their number is limited. */
 const MAX_BATCH_CHANNELS = 100;
-/** This is at most about half of a channel's share of the queue, so the relay reads more of its rows while a batch is in flight. */
+/**
+ * The maximum number of rows of one channel in a batch. It is at most about half of a channel's share of the queue, so
+ * the relay can read more of its rows while a batch is in flight.
+ */
 const MAX_RUN_ROWS = 200;
 
 /** The rows of one request. */

@@ -80,7 +80,10 @@ export class RowQueue {
   private readonly unsaved = new Map<string, Finished>();
   private readonly retries = new LinkedMap<string, Retry>(MAX_SKIPPED);
   private readonly limitedGroups = new LimitedGroups();
-  /** A channel of the last outcome, if that allowed an ordered batch. The queue may have no rows of it at the moment. */
+  /**
+   * The channel that gets `SOLE_CHANNEL_SHARE` while it is alone in the queue. It is set if the last outcome allowed an
+   * ordered batch, and is kept while the queue has no rows of that channel.
+   */
   private batchedChannel: string | undefined;
   /** Number of rows that have ever been added. */
   added = 0;
@@ -154,8 +157,10 @@ export class RowQueue {
   }
 
   /**
-   * Records the outcomes of one request, and returns true if later rows wait until they are saved. After a crash, all rows with
-   * unsaved outcomes are sent again, and one that the cluster does not deduplicate would then take effect after its successors.
+   * Records the outcomes of one request. Returns true if later rows must wait until these outcomes are saved.
+   *
+   * After a crash, all rows with unsaved outcomes are sent again. A row that the cluster does not deduplicate would
+   * then take effect after its successors.
    */
   finish(batch: readonly Entry[], outcomes: readonly Outcome[]): boolean {
     const stopped = new StoppedChannels();
@@ -165,7 +170,7 @@ export class RowQueue {
       const outcome = outcomes[i];
       const isConfirmed = outcome.kind === 'confirmed';
       if (!isConfirmed) {
-        // This does not count as an attempt for a row that follows a failed one.
+        // A row that follows a failed one of its channel counts as unsent, so it uses up no attempt.
         entry.isSent = !stopped.affects(call);
         stopped.stop(call);
         if (!entry.isSent) continue;
@@ -220,7 +225,7 @@ export class RowQueue {
     return this.channels.size === 1 && name === this.batchedChannel ? SOLE_CHANNEL_SHARE : CHANNEL_SHARE;
   }
 
-  /** Reads skip a channel until this is true. */
+  /** Returns true if the channel uses at most half of its share of the queue. Reads skip it until then. */
   private needsRefill({ name, share }: Channel): boolean {
     return share <= this.maxShareOf(name) / 2;
   }

@@ -151,7 +151,10 @@ export class Relay {
     return table;
   }
 
-  /** Deletes the confirmed rows that an interrupted turn has left. This needs no lock, because it is right for any relay. */
+  /**
+   * Deletes the confirmed rows that an interrupted turn has left. This needs no lock, because the rows must be deleted
+   * whichever relay has the turn.
+   */
   private async deleteConfirmed(table: OutboxTable): Promise<void> {
     const rows = [...this.undeleted];
     if (rows.length === 0) return;

@@ -128,7 +128,8 @@ export class OutboxTable {
     const names = [...channels]
       .filter((name) => !name.includes('\0'))
       .map((name) => (isUtf8 ? name : Buffer.from(name)));
-    // The queue also skips the rows of a prefix, so the prefixes that the database may be unable to represent are left out.
+    // Leave out the prefixes that the database's encoding may be unable to represent. That is safe, because the queue
+    // also skips the rows of each prefix.
     const starts = prefixes.filter((prefix) => /^[ -~]+$/.test(prefix) || (isUtf8 && prefix.isWellFormed()));
     const isListed = (name: string): string =>
       `${isUtf8 ? name : `convert_to(${name}, 'UTF8')`} IN (SELECT unnest($3))`;
@@ -195,7 +196,8 @@ export class OutboxTable {
     const keys = [rows.map(({ id }) => id), rows.map(({ id, stamp }) => `${id}:${stamp}`)].map(arrayOf);
     const changed = await this.client.query(`${statement} ${where} AND ${hasStamp}`, [...keys, ...values]);
     if (changed.rowCount === rows.length) return;
-    // A trigger that updates a row instead of deleting it can change the stamp. This transaction has then written the row.
+    // Also match the rows that this transaction has written (`age(xmin) <= 0`), because a trigger that updates a row
+    // instead of deleting it can change the stamp.
     const remaining = await this.client.query(
       `SELECT id FROM ${name} ${where} AND (${hasStamp} OR age(xmin) <= 0) AND ${this.isPending} LIMIT 1`,
       keys,

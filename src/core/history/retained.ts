@@ -18,7 +18,7 @@ export interface Retained {
 }
 
 export interface StoreQuery {
-  /** Streams are listed only if the prefix selects nothing else. */
+  /** The start of the names to list. Streams are listed only if it begins with their internal prefix. */
   readonly prefix: string;
   readonly after: string;
   readonly limit: number;

@@ -25,9 +25,10 @@ export class Gaps {
   }
 
   /**
-   * Reports that messages from `peer` (null: any publisher) may have been missed. If `channel` is null, the only clients
-   * that are notified are those with a pattern on channels with history. The peer's loss report later selects the other
-   * affected clients.
+   * Reports that messages from `peer` may have been missed. A null `peer` means any publisher.
+   *
+   * A null `channel` means any channel. In that case, this method notifies only the clients whose pattern can match a
+   * channel with history. The other affected clients are notified when the peer's loss report arrives.
    *
    * Pass `isLoss: false` if the gap does not show that a connected client has missed a message. It then reaches only
    * scripts, backends and the clients that track a position.

@@ -8,7 +8,9 @@ import type { Loss, Subscriber } from '../ports.js';
 import { ChannelFilter } from '../routing/channel-filter.js';
 import type { MeshComponents } from './components.js';
 
-/** The first notice waits this long, so that the reports of several peers about one partition cause only one. */
+/**
+ * The delay before the first notice. If several peers report the same partition, a client then gets only one notice.
+ */
 const DELAY_MS = 250;
 const STEP_MS = 20;
 const MIN_PER_SECOND = 500;
@@ -22,7 +24,7 @@ export class LossNotices {
   private reported: ChannelFilter | null = null;
   /** The waiting notices of each subscriber, by channel or pattern. A client with several channels is thus closed only once. */
   private readonly waiting = new Map<Subscriber, Map<string, Loss>>();
-  /** Null while no step is scheduled. */
+  /** The current rate of notices, or null while none are waiting. */
   private perSecond: number | null = null;
 
   constructor(private readonly parts: Pick<MeshComponents, 'channels' | 'subscribers' | 'ports' | 'ruleFor'>) {}

@@ -36,7 +36,9 @@ export class MeshStorage {
     return this.parts.history?.memory.logs.names() ?? [];
   }
 
-  /** Much cheaper than `retainedInMemory`, but also true for a map that is empty. */
+  /**
+   * Returns true if the log in memory has entries. Unlike the much slower `retainedInMemory`, it counts an empty map.
+   */
   hasEntriesInMemory(channel: string): boolean {
     return this.parts.history?.memory.logs.hasEntries(channel) ?? false;
   }

@@ -39,8 +39,8 @@ export function writeMapInOrder(
 }
 
 /**
- * A suppressed write leaves no entry in the log, so a new leader evaluates it again. The next write to its key could change
- * that verdict, and therefore waits for it.
+ * Makes the next write to a key wait for an earlier one that may be suppressed. A suppressed write leaves no entry in
+ * the log, so a new leader evaluates it again, and could apply it if the key had changed meanwhile.
  */
 function awaitedCounts(writes: readonly KeyedMapWrite[]): number[] {
   const countsByKey = new Map<string, number>();

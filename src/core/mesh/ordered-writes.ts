@@ -113,7 +113,10 @@ class OrderedRun<Result> {
     this.advance();
   }
 
-  /** A write can succeed after one that was stored but not confirmed. It fails too, so that the caller resumes at one point. */
+  /**
+   * Reports every write after the first failure as failed, so that the caller can resume from that failure. A later
+   * write can in fact have succeeded, if the failed one was stored but not confirmed.
+   */
   private reportedResult(index: number): Result {
     const result = this.results[index];
     if (index <= this.firstFailure) return result;

@@ -29,7 +29,7 @@ interface KeyWrite {
   /** Stores nothing, because a later write has superseded this one, but records the idempotency key with this position. */
   readonly supersededAt?: Position;
   readonly idempotencyKey?: string;
-  /** Set in an ordered batch. The map is full if the write would exceed one of its limits. */
+  /** Set in an ordered batch. For `haltsIfFull`, a map counts as full if the write would exceed one of its limits. */
   readonly sending?: Pick<PublishOptions, 'cancellation' | 'haltsIfFull'>;
 }
 

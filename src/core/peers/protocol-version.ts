@@ -10,7 +10,7 @@ export interface ProtocolRange {
 /** The versions of the peer protocol that this node speaks. Release 0.16.0 speaks only version 4. */
 export const PROTOCOL: ProtocolRange = { protocolMin: 4, protocolMax: 5 };
 
-/** In version 4, a node falls back to earlier behavior, or waits, unless its peers list all these features. */
+/** The features that a node of protocol version 4 expects. If a peer omits one, that node falls back or waits. */
 export const VERSION_4_FEATURES: readonly string[] = `
   ack-notices badges batch-lookup centrifuge-override client-activity cluster-backup conditional-publish consumers
   crash-guard dead-letter-retry deletion-marks durable-away durable-displace durable-incremental durable-latency

@@ -46,7 +46,7 @@ export class LossReports {
   /** The stamp of the latest publish for each bit of a filter, and for all of them. It is 0 if there was none. */
   private readonly publishedAt = new Float64Array(FILTER_BITS);
   private lastPublishedAt = 0;
-  /** All maps are keyed by instance ID. */
+  /** The processes that have received this node's publishes. This map and the next two are keyed by instance ID. */
   private readonly recipients = new Map<number, Recipient>();
   /** The time at which this node removed each process from its view, until that process asks for the time. */
   private readonly removedAt = new Map<number, number>();
@@ -140,7 +140,8 @@ export class LossReports {
   private askForRemoval(peer: Peer, recipient: Recipient, earliest: number): void {
     const sentAt = this.stamp();
     this.removal.send(peer.nodeId, { boot: this.boot, number: recipient.answers }, (response) => {
-      // Ask again instead of assuming a removal, which would close clients whenever a link breaks twice in a row.
+      // If the request fails, ask again later. Assuming a removal would close clients whenever a link breaks twice in a
+      // row.
       if (response === null) {
         recipient.sawThisNodeAt = Math.min(recipient.sawThisNodeAt ?? NEVER, earliest);
         return;

@@ -135,7 +135,7 @@ function localChannels(mesh: Mesh, query: RetainedQuery, done: (rows: Rows) => v
     done({ rows, upTo: firstOf([lastSubscribed, logs.truncated ? logs.items().at(-1)! : null, stored.upTo]) });
   };
   const range = pattern.prefix.startsWith(prefix) ? pattern.prefix : prefix;
-  // No channel has such a name, and the cursor of a search would reveal the names of streams.
+  // Return nothing for an internal prefix. No user's channel has one, and the cursor would reveal the names of streams.
   if (isInternalChannel(range)) return done({ rows: [], upTo: null });
   forEachBatched(mesh.subscriptions.subscriberCounts(), addSubscribers, () =>
     forEachBatched(mesh.storage.namesInMemory(), addLog, () =>

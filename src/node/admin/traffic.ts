@@ -73,7 +73,8 @@ function sumByGroup(rows: readonly GroupUsage[]): GroupUsage[] {
     if (sum === undefined) sums.set(row.group, { ...row });
     else for (const figure of FIGURES) sum[figure] = (sum[figure] ?? 0) + (row[figure] ?? 0);
   }
-  // A node that has not measured a level may hold a part of any group, including those that it has not listed.
+  // If a node has not measured its subscriptions or stored bytes yet, that sum is unknown for every group, because the
+  // node may hold a part of a group that it has not listed.
   for (const level of LEVELS)
     if (rows.some((row) => row[level] === null)) for (const sum of sums.values()) sum[level] = null;
   return [...sums.values()].filter((sum) => FIGURES.some((figure) => sum[figure]));

@@ -38,7 +38,7 @@ export function startProblems(loaded: Loaded, scripts: readonly (Script | null)[
   return [...withSources(loaded, deployedTrials(loaded, trials)), ...missingSettings(loaded, loadedScripts, isOpen)];
 }
 
-/** Returns the problems that a reload can cause too. `isOpen` takes the index of a listener. */
+/** Returns the problems that are checked both at a start and at a reload. `isOpen` takes the index of a listener. */
 export function missingSettings(
   loaded: Loaded,
   scripts: readonly Script[],
@@ -124,7 +124,10 @@ function missingOrigins({ at, server, options }: Listener): ConfigViolation[] {
   return [{ path: `${at}.origins`, text }];
 }
 
-/** An app's key is public, and allows subscribing to every channel under the app's prefix that needs no signature. */
+/**
+ * Requires a `channelPrefix` for each Pusher app. An app's key is public, and lets anyone subscribe to the channels
+ * under its prefix that need no signature.
+ */
 function missingPrefixes({ at, server }: Listener, { sources }: Loaded): ConfigViolation[] {
   const text =
     'is required beside token keys, channel rules or your own scripts, or anyone with the public app key could read the channels that they protect; set a prefix that other listeners do not use, such as "pusher:", or "" to share all channels with the app';

@@ -1,7 +1,8 @@
 /**
- * Applies the `groupLimit` setting: a token bucket for each channel group, with a burst of one second. A group that empties
- * its bucket is refused for a while, so that the rest of a batch fails together, and so that the next batches can be refused
- * without a result for each message.
+ * Applies the `groupLimit` setting: a token bucket for each channel group, with a burst of one second.
+ *
+ * A group that empties its bucket is refused for `PAUSE_MS`. The rest of its batch therefore fails together, and its
+ * next batches can be refused as a whole, without a result for each message.
  */
 import type { Config } from '../../config/schema.js';
 import { type GroupLimits, overloaded, type PublishRefusal } from '../../core/message/publish-refusal.js';
@@ -38,7 +39,10 @@ interface Bucket {
 export class GroupLimit implements GroupLimits {
   private perSecond = 0;
   private overrides = new Map<string, number>();
-  /** The buckets that were used in this generation and in the one before. */
+  /**
+   * The buckets by group. After `GENERATION_MS`, or when it is full, `current` replaces `previous`, which discards the
+   * buckets that were unused meanwhile.
+   */
   private current = new Map<string, Bucket>();
   private previous = new Map<string, Bucket>();
   private generationAt = 0;
@@ -61,7 +65,8 @@ export class GroupLimit implements GroupLimits {
     const waitSeconds = bucket.tokens.take(now);
     if (waitSeconds === 0) return null;
     bucket.pausedUntil = now + Math.max(PAUSE_MS, waitSeconds * 1000);
-    // Each pause has its own refusals, so that the timeline records its first writes (metered-mesh.ts).
+    // Create a new refusal object for each pause, because the timeline records only the first writes that share one
+    // (metered-mesh.ts).
     bucket.lastRefusal = null;
     recordDrop(this.deps, 'group_limit', { group: bucket.group, perSecond: bucket.perSecond }, 0);
     return this.refuse(bucket, now, 1);

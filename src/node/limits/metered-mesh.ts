@@ -95,8 +95,9 @@ export function backlogOf(routing: AdmissionQueue): PublishBacklog {
 const refusedWrites = new WeakMap<PublishRefusal, number>();
 
 /**
- * Returns true for the first writes that share a refusal. The others get one record together, because a record for each item
- * of a flood would be slow and would overwrite the records of the other groups.
+ * Returns true if a refused write gets its own record in the timeline. Only the first writes that share a refusal do,
+ * and the rest get one record together. Recording a whole flood would be slow, and would overwrite other groups'
+ * records.
  */
 function isRecorded({ mesh }: MeshComponents, refusal: PublishRefusal): boolean {
   const earlier = refusedWrites.get(refusal) ?? 0;

@@ -86,7 +86,7 @@ function parse({ method, payload }: Row, key: string): Call {
 function batchingOf(method: string, fields: JsonObject, channels: readonly string[]): Batching | undefined {
   if (channels.length === 0 || channels.length > MAX_BATCHED_CHANNELS) return undefined;
   if (method === 'publish') return PUBLISHES;
-  // The node must refuse an invalid broadcast, even if it would accept its publishes.
+  // Batch only a well-formed broadcast. The node must see and refuse an invalid one, whose publishes it might accept.
   if (method === 'broadcast')
     return listOf(fields.channels).every((name) => channels.includes(name as string)) &&
       Object.keys(fields).every((name) => BROADCAST_FIELDS.includes(name))

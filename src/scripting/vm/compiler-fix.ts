@@ -18,8 +18,11 @@ const ORIGINAL = code(
 );
 
 /**
- * One unsigned comparison replaces both tests. `t` and `f` are equal only if both are -1, so together they are the largest 64-bit
- * number if there are no jumps. The right side is that number for VJMP, and otherwise lies between it and every pair with a jump.
+ * One unsigned comparison replaces both tests. Its left side is `t` and `f` as one 64-bit number. They are equal only
+ * if both are -1, so the left side has its maximum value exactly if there are no jumps.
+ *
+ * The right side has the maximum value for VJMP. For other kinds, it is below the maximum, but above any left side that
+ * has a jump.
  */
 const FIXED = code(
   '20002001', // fs, e

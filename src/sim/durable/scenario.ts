@@ -310,7 +310,8 @@ function adaptToProfile(random: SeededRandom, scenario: DurableScenario): Durabl
     case 'idle': {
       const startsOlder = random.chance(0.4);
       const lasting = channels.map((one) => ({ ...one, size: 50, ttlMs: random.pick([1, 1, 4]) * HOUR_MS }));
-      // Format 1 has the times of the wall clock, and the simulated one does not drift.
+      // Disable clock drift for format 1, which stores wall-clock times, because the simulated wall clock does not
+      // drift.
       return { ...scenario, startsOlder, channels: lasting, slowestClock: startsOlder ? 1 : scenario.slowestClock };
     }
     case 'replacements':

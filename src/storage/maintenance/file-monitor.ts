@@ -74,7 +74,10 @@ export class FileMonitor {
     return table ?? ((await this.hasLog(names)) ? null : 'log');
   }
 
-  /** Remembers the new tables. A move creates no file, but it changes the size of the manifest. */
+  /**
+   * Detects compactions by their new tables or by the size of the manifest. Moving a table to another level creates no
+   * file, and changes only the manifest.
+   */
   private async noteChanges(names: readonly string[], manifest: string): Promise<void> {
     const [knownTables, knownBytes] = [this.tables.size, this.manifestBytes];
     for (const name of names) if (name.endsWith('.ldb')) this.tables.add(name);

@@ -168,9 +168,11 @@ async function createWorkingCopy(original: string, options: RecoveryOptions): Pr
 }
 
 /**
- * Returns the tables that the manifest lists. Others are normally the unfinished output of a compaction. They must not
- * be verified, and must not be linked because LevelDB can reuse their names. To find them, LevelDB opens the manifest
- * with empty files in place of the tables. It then writes a new manifest, which begins with their list, by level and then by key.
+ * Returns the tables that the manifest lists. Other table files are normally the unfinished output of a compaction.
+ * Those must not be verified, and must not be linked, because LevelDB can reuse their names.
+ *
+ * To find the listed tables, LevelDB opens the manifest with empty files in their place. It then writes a new manifest,
+ * which begins with the list of tables, by level and then by key.
  */
 async function liveTables(manifest: ManifestFile, names: readonly string[], scratch: string): Promise<ListedTable[]> {
   await writeManifest(manifest, scratch);

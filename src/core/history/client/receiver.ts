@@ -106,8 +106,9 @@ export class ChannelReceiver {
   }
 
   /**
-   * Reports a gap. Delivery continues after `position` if that is given. An evicted history starts again at offset 0, which is not
-   * a loss unless this node may have missed its last messages.
+   * Reports a gap. Delivery continues after `position` if that is given. Offset 0 means that the history has started
+   * again, as after an eviction. That counts as a loss only for a map, or if this node may have missed the last
+   * messages.
    */
   protected raiseGap(reason: string, position?: Position | null): void {
     const isLoss = position?.offset !== 0 || this.mayHaveMissed || this.isMap;

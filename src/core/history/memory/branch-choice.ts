@@ -77,8 +77,9 @@ export class BranchChoice {
     const now = this.context.clock.now();
     const oldest = used.filter((log) => own.isInternal || !used.some((other) => isRecreationOf(log, other, now)));
     let [best] = oldest;
-    // The number of copies decides if the ages do not. If this process has never lost a peer,
-    // an unrelated log comes from a cluster that it did not know. That cluster has lost this node's earlier process.
+    // If the ages do not decide, prefer the log with the most copies. That can replace this node's own log, if this
+    // process has never lost a peer. An unrelated log then comes from a cluster that this process did not know, and
+    // that has lost this node's earlier process.
     if (best !== own || (!own.isInternal && own.epochHistory[0]?.from === 1 && !this.hasEverLostPeer()))
       for (const log of oldest) if (!areRelated(log, oldest[0]) && copiesOf(log) >= copiesOf(best)) best = log;
     for (const log of used)

@@ -167,7 +167,7 @@ export class LogStore {
     return copy;
   }
 
-  /** Leaves a packed log packed. */
+  /** Returns true if the log has entries, without unpacking it. */
   hasEntries(name: string): boolean {
     return this.entriesIn(this.byName.get(name)) > 0;
   }

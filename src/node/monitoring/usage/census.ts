@@ -70,7 +70,8 @@ export function startCensus(level: Level, mesh: Source, usage: ChannelUsage, clo
     const sums = new GroupSums();
     const done = (): void => {
       if (isStopped) return;
-      // A reload during the visit has mixed the groups of two settings.
+      // Discard the sums if a reload has changed the patterns during the visit, because they then mix old and new
+      // groups.
       if (usage.patterns === patterns) usage.setLevel(level, sums);
       cancel = clock.after(Math.max(PERIOD_MS, (clock.now() - startedAt) * PAUSE_FACTOR), count);
     };

@@ -39,7 +39,8 @@ export class GroupPatterns {
   prefixesOf(group: string): string[] {
     return this.patterns.flatMap((pattern) => {
       const start = pattern.prefix + group + pattern.separator;
-      // Another pattern could win for some of these names, with a longer prefix or with a separator that begins earlier.
+      // Omit `start` if another pattern could assign some of its names to another group. That can happen if the other
+      // pattern has a longer prefix, or a separator that begins earlier.
       const isContested = this.patterns.some(({ prefix, separator }) =>
         prefix === pattern.prefix
           ? separator.lastIndexOf(pattern.separator) > 0

@@ -4,7 +4,7 @@ const FIGURES = ['publishes', 'bytes', 'deliveries', 'reads', 'limited'] as cons
 export type Figure = (typeof FIGURES)[number];
 export type Figures = Record<Figure, number>;
 
-/** The amounts that census.ts measures. */
+/** A level is a gauge that census.ts measures periodically, in contrast to a counter. */
 export const LEVELS = ['subscriptions', 'storedBytes'] as const;
 export type Level = (typeof LEVELS)[number];
 

@@ -62,7 +62,7 @@ export class GroupTable {
     this.ungrouped.levels[level] = ungrouped;
     this.others.levels[level] = others;
     for (const [name, amount] of byName) {
-      // `endPeriod` adds the levels of a labeled group to its load.
+      // Add the amount to the load only if the group has no label. `endPeriod` does that for the labeled groups.
       const series = this.groups.get(name)?.series ?? this.use(name, amount * LEVEL_LOADS[level]);
       series.levels[level] += amount;
     }

@@ -48,7 +48,10 @@ export class LogFileReader {
     if (this.fragments !== null) this.noteDamage(false);
   }
 
-  /** The length of a damaged fragment may be intact, so the next one is first sought directly after it. */
+  /**
+   * Yields the records that end in the block. After a damaged fragment, it continues where that fragment's length
+   * points, because the length may be intact.
+   */
   private *readBlock(block: Buffer): Iterable<Buffer> {
     const isLastBlock = block.length < BLOCK_BYTES;
     let followsZeros = false;

@@ -84,11 +84,11 @@ export function tablesOfChange(change: Buffer): Map<number, ListedTable> {
 
 /** Holds the encoded fields that are still in effect. They are strings, because a Buffer would keep its whole block in memory. */
 class ManifestState {
-  /** By file number. A change that moves a table to another level deletes it first. */
+  /** The live tables, by file number. A change that moves a table to another level deletes it first. */
   readonly tables = new Map<number, string>();
   logNumber = 0;
   isMalformed = false;
-  /** The newest field with each other tag. Each level has its own compaction pointer. */
+  /** The newest value of each field that is not a table, by tag. Compaction pointers are stored by level instead. */
   private readonly others = new Map<number | string, string>();
 
   apply(change: Buffer): void {

@@ -2,9 +2,12 @@
 import type { ClusterBackup } from './manifest.js';
 
 const HOUR_MS = 3_600_000;
-/** Longer than the six hours for which the supplied jobs let an attempt run, and shorter than half a day. */
+/**
+ * A backup that follows another one within this time counts as its retry. The time is longer than the six hours for
+ * which the supplied jobs let an attempt run, and shorter than half a day.
+ */
 const RETRY_MS = 10 * HOUR_MS;
-/** Longer than the interval of a monthly job. */
+/** A longer gap between two backups shows that the earlier one is outdated, even for a monthly job. */
 const OUTDATED_MS = 32 * 24 * HOUR_MS;
 
 export interface Retention {
@@ -25,7 +28,8 @@ export function surplusOf(earlier: readonly ClusterBackup[], { time, keep, recor
   const count = Math.max(0, earlier.length + 1 - keep);
   const times = [...earlier.map(({ manifest }) => manifest.time), time].map(Date.parse);
   const gaps = earlier.map((_, i) => times[i + 1] - times[i]);
-  // An hourly job would otherwise keep the last backup before each of its outages forever.
+  // Delete by age if there is an outdated backup and the previous run has succeeded. All backups of an hourly job look
+  // like retries, except the last one before each outage, which would otherwise be kept forever.
   const hasSucceeded = recordedTime === earlier.at(-1)?.manifest.time;
   if (hasSucceeded && gaps.some((gap) => gap > OUTDATED_MS)) return earlier.slice(0, count);
   const repeated = earlier.filter((_, i) => gaps[i] < RETRY_MS);

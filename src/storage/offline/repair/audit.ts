@@ -88,7 +88,7 @@ async function explainDifference(inventory: Inventory, audit: Audit, vouched: Ta
         heads: audit.heads - 1,
         droppedRecords: audit.droppedRecords + (isWholeSurplus ? channel.vouched.records : 1),
       };
-    // The totals count a stray chunk too, so it does not explain a lack of chunks.
+    // A log that differs from its head can explain missing chunks. A stray chunk cannot, as the totals count it too.
     logsMatch &&= survey.matchesHead;
     bytes += retainedBytes(record);
     if (!isOutdated(channel, audit)) current += retainedEntries(record.head);

@@ -14,8 +14,8 @@ export interface AcknowledgementWait extends Omit<Request<'isAcknowledged'>, 'op
 type Send = (request: Request<'isAcknowledged'>, done: AcknowledgementWait['done']) => void;
 
 /**
- * Divides the wait into short ones, as `Puller` does. The result is false only if the leader reports that at the end of
- * the wait, so an outage or a stopping node causes an error instead.
+ * Polls the leader with a series of short waits, as `Puller` does. The result is "not acknowledged" only if the leader
+ * says so at the deadline. An outage or a stopping node causes an error instead.
  */
 export function awaitAcknowledgement({ clock, tuning }: CoreContext, send: Send, wait: AcknowledgementWait): void {
   const { id, position, isCancelled, done } = wait;
@@ -24,7 +24,8 @@ export function awaitAcknowledgement({ clock, tuning }: CoreContext, send: Send,
     const sentAt = clock.now();
     const waitMs = Math.max(0, Math.min(deadline - sentAt, tuning.requestTimeoutMs / 2));
     send({ op: 'isAcknowledged', id, position, waitMs }, (outcome) => {
-      // The response to an earlier request can arrive after the deadline, for example if this node pauses.
+      // Only a request that waited until the deadline is final. The response to an earlier one can also arrive after
+      // the deadline, for example if this node pauses.
       const isFinal = waitMs >= deadline - sentAt && clock.now() >= deadline;
       if (!outcome.ok || outcome.acknowledged || isCancelled() || isFinal) return done(outcome);
       clock.after(Math.max(0, Math.min(sentAt + MIN_INTERVAL_MS, deadline) - clock.now()), poll);

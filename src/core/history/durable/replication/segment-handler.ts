@@ -79,7 +79,7 @@ export class SegmentHandler {
     // A leader that has lost its own replica must not erase the others on the assumption that they are equal.
     if (replica.lastOffset !== segment.expectedLast) return false;
     if (kept >= firstOffset && (replica.firstOffset > firstOffset || replica.lastOffset < kept)) return false;
-    // A replica that keeps nothing gets a new copy.
+    // Committed entries may be dropped if they were set aside, or if the replica keeps nothing and receives a new copy.
     const mayDrop = this.setAside.delete(replica.name) || kept === 0;
     invariant(mayDrop || kept >= replica.committed, 'a replica never drops a committed entry');
     replica.replace(this.term.number, segment, kept);
