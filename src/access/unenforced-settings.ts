@@ -209,7 +209,7 @@ function missingEnforce({ protocol, options, usage }: CheckedScript): Omission[]
   if (option === undefined || !hasCustomChecks(usage)) return [];
   const outdated =
     usage.sources.get('access.lua')?.includes('enforce') === false ? ', which needs a newer access.lua' : '';
-  const text = `${option.label} applies to this listener, so the script must call require("access").enforce() at its top level, also without a token key (docs/scripting.md)${outdated}. ${exemption(option)}`;
+  const text = `${option.label} applies to this listener, so the script must call require("access").enforce() at its top level, even if there is no token key (docs/scripting.md)${outdated}. ${exemption(option)}`;
   return [{ text, opensAccess: true }];
 }
 

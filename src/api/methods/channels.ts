@@ -86,7 +86,7 @@ export const CHANNEL_METHODS = {
   'channels.list': method({
     summary: 'Lists the channels that have subscribers on any node, and optionally those that retain data.',
     details:
-      'A user with `channels` patterns must pass a `prefix` or `match` that lies within them. With `withRetained`, the same applies to `prefix`, or else to the part of `match` before its first `*`.',
+      'A user with `channels` patterns must pass a `prefix` or `match` that lies within them. With `withRetained`, the user needs access to every name that begins with `prefix`. If there is no `prefix`, the part of `match` before its first `*` takes its place.',
     roles: ['read'],
     allowsScripts: true,
     // With `withRetained`, the caller needs access to the whole prefix, because the returned cursor can be any stored
@@ -102,7 +102,7 @@ export const CHANNEL_METHODS = {
       withRetained: option
         .optional()
         .describe(
-          'Also lists the channels that retain messages, map values or consumers, in memory or on disk. A page can then be short or empty although more follow.',
+          'Also lists the channels that retain messages, map values or consumers, in memory or on disk. A page can then be short or empty although more pages follow.',
         ),
       ...pageByName,
     }),
@@ -121,10 +121,10 @@ export const CHANNEL_METHODS = {
         .describe('Sorted by name.'),
       nextCursor,
       matching: countByNode(
-        'Number of matching channels per node, across all pages. With `withRetained`, it counts only this page.',
+        'Number of matching channels per node, across all pages. With `withRetained`, the numbers cover only this page.',
       ),
       warnings: texts(
-        'Why the list may be incomplete. Each node that is null in `matching` has a sentence that begins with its name. Present with `withRetained` only.',
+        'Why the list may be incomplete. If a node is null in `matching`, one warning begins with its name. Present with `withRetained` only.',
       ).optional(),
     }),
     example: {

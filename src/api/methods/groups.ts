@@ -5,7 +5,9 @@ import { pageByIndex } from './params.js';
 
 const groupUsage = z
   .object({
-    group: text('The name of the group, `(no group)` or `(other groups)`.'),
+    group: text(
+      'The name of the group. `(no group)` sums the channels without a group, and `(other groups)` sums the groups that have no label of their own in the metrics.',
+    ),
     publishesPerSecond: number('Publishes, map writes and stream writes.'),
     deliveriesPerSecond: number('Messages delivered to subscribers.'),
     readsPerSecond: number('Reads of history, maps and streams.'),

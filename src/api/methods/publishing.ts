@@ -262,7 +262,7 @@ export const PUBLISH_METHODS = {
         .array(z.union([z.object({ channel, ...mapWriteResult.shape }).meta({ title: 'MapWriteSuccess' }), failure]))
         .optional()
         .describe(
-          'Present with `mapWrites`, and in their order. Each item has either `error` or the fields of a [map.set](#mapset) result.',
+          'One result for each item of `mapWrites`, in the same order. Present only with that parameter. Each item has either `error` or the fields of a [map.set](#mapset) result.',
         ),
     }),
     example: {

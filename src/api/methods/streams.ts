@@ -18,9 +18,9 @@ export const STREAM_METHODS = {
     result: z.object({
       streams: z
         .array(z.object({ stream: text('The name of the stream.'), bytes: count('Approximate size of one replica.') }))
-        .describe('Sorted by name. A page can be short or empty although more follow.'),
+        .describe('Sorted by name. A page can be short or empty although more pages follow.'),
       nextCursor,
-      warnings: texts('Why the list may be incomplete. Each missing node has a sentence that begins with its name.'),
+      warnings: texts('Why the list may be incomplete. The warning about a missing node begins with its name.'),
     }),
     example: {
       params: { prefix: 'acme/' },

@@ -13,7 +13,7 @@ const ADVICE = {
   shutdown: () => 'set drainSeconds',
   apiAddress: () => 'set api.bind, api.port and access.metrics',
   apiMoves: () =>
-    'The server API moves to http://127.0.0.1:6789/api. If backends run on other hosts, set api.bind, which requires a user in access.users and a choice for access.metrics.',
+    'The server API moves to http://127.0.0.1:6789/api. If backends run on other hosts, set api.bind, which requires a user in access.users and a value for access.metrics.',
   prefix: () => 'set the listener option path, which is one prefix for all client endpoints',
   claimRegex: (claim: string) =>
     `all tokens are refused until you list the allowed values of \`${claim}\` in clients.token.requiredClaims`,

@@ -61,7 +61,7 @@ function deployedTrials(loaded: Loaded, trials: readonly Listener[]): ConfigViol
   const insecure = evidence.endsWith('.bind')
     ? ', or clients.insecure: true if it has no token key and its container publishes the port only on loopback'
     : '';
-  const text = `is required, because a listener without it serves only this machine, but ${evidence} shows that this node is deployed; list the channels that clients may read, ${RULE_EXAMPLES}. Set servers: [] if the node serves no such clients${insecure}`;
+  const text = `is required, because a listener without it serves only this machine, but ${evidence} shows that this node has remote users; list the channels that clients may read, ${RULE_EXAMPLES}. Set servers: [] if the node needs no client listener${insecure}`;
   return trials.map((listener) => ({ path: rulePath(listener), text }));
 }
 
@@ -99,7 +99,7 @@ function rulePath({ at, options }: Listener): string {
 function missingRule(listener: Listener): ConfigViolation[] {
   const { server, options } = listener;
   if (!authenticatesClients(server.protocol, options) || hasSubscribeRule(server.protocol, options)) return [];
-  const text = `is required with a ${hasTokenKey(options) ? 'token key' : 'connect proxy'}, or any user could read the channels of all others; list the channels that a user may read, ${RULE_EXAMPLES}. An empty list allows only the channels that a Centrifugo token or connect proxy grants`;
+  const text = `is required with a ${hasTokenKey(options) ? 'token key' : 'connect proxy'}, because any user could otherwise read the channels of all others; list the channels that a user may read, ${RULE_EXAMPLES}. An empty list allows only the channels that a Centrifugo token or connect proxy grants`;
   return [{ path: rulePath(listener), text }];
 }
 
@@ -109,7 +109,7 @@ function missingAudience({ at, server, options }: Listener): ConfigViolation[] {
     (name) => options.get(name)?.value,
   );
   if (!url?.value || isLimited || server.protocol === 'pusher') return [];
-  const text = `is required with ${url.label}, or the provider's tokens for other applications would be accepted. If the tokens have no audience, set their issuer or required claims instead`;
+  const text = `is required with ${url.label}, because the provider's tokens for other applications would otherwise be accepted. If the tokens have no audience, set their issuer or required claims instead`;
   return [{ path: url.inherited ? 'clients.token.audience' : `${at}.options.token_audience`, text }];
 }
 
@@ -130,7 +130,7 @@ function missingOrigins({ at, server, options }: Listener): ConfigViolation[] {
  */
 function missingPrefixes({ at, server }: Listener, { sources }: Loaded): ConfigViolation[] {
   const text =
-    'is required beside token keys, channel rules or your own scripts, or anyone with the public app key could read the channels that they protect; set a prefix that other listeners do not use, such as "pusher:", or "" to share all channels with the app';
+    'is required on a node with a token key, a channel rule or your own script, because anyone with the public app key could otherwise read its protected channels; set a prefix that other listeners do not use, such as "pusher:", or "" to share all channels with the app';
   return server.apps
     .map((_, i) => `${at}.apps.${i}.channelPrefix`)
     .filter((path) => !sources.has(path))

@@ -36,7 +36,7 @@ export class LongTokens {
     const limit = this.hasRoom
       ? `a revocation is extended to at most ${MAX_EXTENSION_DAYS} days`
       : 'a revocation is not extended while the list of revocations is at least half full';
-    return `a token that is not in use may be accepted again after the revocation: the cluster has accepted tokens that are valid for ${lifetime}, and ${limit}; pass a longer ttlSeconds, or give your tokens an earlier exp claim`;
+    return `the token of an offline device may be accepted again when the revocation ends: the cluster has accepted tokens that are valid for ${lifetime}, and ${limit}; pass a longer ttlSeconds, or give your tokens an earlier exp claim`;
   }
 
   private isTooShort(record: Revocation, lifetimeMs: number): boolean {

@@ -141,7 +141,7 @@ class BatchResult:
     results: list[PublishSuccess | PublishFailure]
     """In the order of the request. Each item has either `error` or the fields of a publish result."""
     map_results: list[MapWriteSuccess | PublishFailure] | None = None
-    """Present with `mapWrites`, and in their order. Each item has either `error` or the fields of a map.set result."""
+    """One result for each item of `mapWrites`, in the same order. Present only with that parameter. Each item has either `error` or the fields of a map.set result."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1330,9 +1330,9 @@ class ChannelsListResult:
     next_cursor: str | None
     """The `cursor` of the next page, or null on the last page."""
     matching: dict[str, int | None]
-    """Number of matching channels per node, across all pages. With `withRetained`, it counts only this page. Null for a node that did not respond in time."""
+    """Number of matching channels per node, across all pages. With `withRetained`, the numbers cover only this page. Null for a node that did not respond in time."""
     warnings: list[str] | None = None
-    """Why the list may be incomplete. Each node that is null in `matching` has a sentence that begins with its name. Present with `withRetained` only."""
+    """Why the list may be incomplete. If a node is null in `matching`, one warning begins with its name. Present with `withRetained` only."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1346,7 +1346,7 @@ class ChannelsListParams(Params[ChannelsListResult]):
     match: str | None = None
     """Matches names by a pattern, such as `*1001*`."""
     with_retained: bool | None = None
-    """Also lists the channels that retain messages, map values or consumers, in memory or on disk. A page can then be short or empty although more follow."""
+    """Also lists the channels that retain messages, map values or consumers, in memory or on disk. A page can then be short or empty although more pages follow."""
     limit: int | None = None
     """Maximum number of items."""
     cursor: str | None = None
@@ -1450,7 +1450,7 @@ class ChannelsGetParams(Params[ChannelsGetResult]):
 @dataclass(frozen=True, kw_only=True)
 class GroupUsage:
     group: str
-    """The name of the group, `(no group)` or `(other groups)`."""
+    """The name of the group. `(no group)` sums the channels without a group, and `(other groups)` sums the groups that have no label of their own in the metrics."""
     publishes_per_second: float
     """Publishes, map writes and stream writes."""
     deliveries_per_second: float
@@ -1564,11 +1564,11 @@ class StreamsListStreamsItem:
 @dataclass(frozen=True, kw_only=True)
 class StreamsListResult:
     streams: list[StreamsListStreamsItem]
-    """Sorted by name. A page can be short or empty although more follow."""
+    """Sorted by name. A page can be short or empty although more pages follow."""
     next_cursor: str | None
     """The `cursor` of the next page, or null on the last page."""
     warnings: list[str]
-    """Why the list may be incomplete. Each missing node has a sentence that begins with its name."""
+    """Why the list may be incomplete. The warning about a missing node begins with its name."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -116,7 +116,7 @@ export interface MapWriteSuccess {
 export interface BatchResult {
   /** In the order of the request. Each item has either `error` or the fields of a publish result. */
   results: Array<PublishSuccess | PublishFailure>;
-  /** Present with `mapWrites`, and in their order. Each item has either `error` or the fields of a map.set result. */
+  /** One result for each item of `mapWrites`, in the same order. Present only with that parameter. Each item has either `error` or the fields of a map.set result. */
   mapResults?: Array<MapWriteSuccess | PublishFailure> | undefined;
 }
 
@@ -1042,9 +1042,9 @@ export interface ChannelsListResult {
   channels: Array<ChannelsListChannelsItem>;
   /** The `cursor` of the next page, or null on the last page. */
   nextCursor: string | null;
-  /** Number of matching channels per node, across all pages. With `withRetained`, it counts only this page. Null for a node that did not respond in time. */
+  /** Number of matching channels per node, across all pages. With `withRetained`, the numbers cover only this page. Null for a node that did not respond in time. */
   matching: Record<string, number | null>;
-  /** Why the list may be incomplete. Each node that is null in `matching` has a sentence that begins with its name. Present with `withRetained` only. */
+  /** Why the list may be incomplete. If a node is null in `matching`, one warning begins with its name. Present with `withRetained` only. */
   warnings?: Array<string> | undefined;
 }
 
@@ -1053,7 +1053,7 @@ export interface ChannelsListParams {
   prefix?: string | undefined;
   /** Matches names by a pattern, such as `*1001*`. */
   match?: string | undefined;
-  /** Also lists the channels that retain messages, map values or consumers, in memory or on disk. A page can then be short or empty although more follow. */
+  /** Also lists the channels that retain messages, map values or consumers, in memory or on disk. A page can then be short or empty although more pages follow. */
   withRetained?: boolean | undefined;
   /** Maximum number of items. */
   limit?: number | undefined;
@@ -1144,7 +1144,7 @@ export interface ChannelsGetParams {
 }
 
 export interface GroupUsage {
-  /** The name of the group, `(no group)` or `(other groups)`. */
+  /** The name of the group. `(no group)` sums the channels without a group, and `(other groups)` sums the groups that have no label of their own in the metrics. */
   group: string;
   /** Publishes, map writes and stream writes. */
   publishesPerSecond: number;
@@ -1236,11 +1236,11 @@ export interface StreamsListStreamsItem {
 }
 
 export interface StreamsListResult {
-  /** Sorted by name. A page can be short or empty although more follow. */
+  /** Sorted by name. A page can be short or empty although more pages follow. */
   streams: Array<StreamsListStreamsItem>;
   /** The `cursor` of the next page, or null on the last page. */
   nextCursor: string | null;
-  /** Why the list may be incomplete. Each missing node has a sentence that begins with its name. */
+  /** Why the list may be incomplete. The warning about a missing node begins with its name. */
   warnings: Array<string>;
 }
 
