@@ -165,7 +165,7 @@ export abstract class ClientConnection<Script extends ServerScript> extends Clie
 
   /** Notifies the client in its protocol. If that has no notice, closes the connection, because clients reload after a reconnect. */
   missed(name: string, loss: Loss): void {
-    // The client receives the latest message from the history instead.
+    // Skip the notice for a latest-only subscription, which receives the latest message from the history instead.
     if (loss.hasHistory && loss.channel !== null && this.isLatestOnly(name)) return;
     const { adapter, shared } = this;
     if (adapter?.missed && loss.channel !== null) return adapter.missed(name, loss);

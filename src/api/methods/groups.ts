@@ -6,7 +6,7 @@ import { pageByIndex } from './params.js';
 const groupUsage = z
   .object({
     group: text(
-      'The name of the group. `(no group)` sums the channels without a group, and `(other groups)` sums the groups that have no label of their own in the metrics.',
+      'The name of the group. `(no group)` sums the ungrouped channels, and `(other groups)` the groups without a metric label.',
     ),
     publishesPerSecond: number('Publishes, map writes and stream writes.'),
     deliveriesPerSecond: number('Messages delivered to subscribers.'),

@@ -40,7 +40,7 @@ export function connections() {
 function listCard({ connections, matching, nextCursor }, filters, isCurrent) {
   const all = Object.values(matching).reduce((sum, number) => sum + (number ?? 0), 0);
   const silent = Object.keys(matching).filter((node) => matching[node] === null);
-  // The API refuses to close all connections of a node.
+  // Require a filter other than the node, because the API refuses to close all connections of a node.
   const canCloseAll = isCurrent && all > 0 && Object.entries(filters).some(([name, value]) => name !== 'node' && value);
   const closeAll = () => closeMatching(filters, all, silent);
   return [

@@ -76,7 +76,7 @@ export function retainedOnDisk(store: Store, query: StoreQuery, done: (page: Sto
       { attachments: true },
     );
   if (prefix === '' || compareNames(after, prefix) >= 0) return continueAfter(after, MAX_PAGES);
-  // The store lists only the names after the prefix, but the prefix can be a name too.
+  // Read the channel that is named exactly like the prefix, because the store lists only the names after it.
   const { head, bytes, attachments } = store.open(prefix);
   add(head === null ? [] : [{ channel: prefix, head, bytes, attachments }], () => continueAfter(prefix, MAX_PAGES));
 }

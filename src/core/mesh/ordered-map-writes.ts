@@ -25,7 +25,8 @@ export function writeMapInOrder(
   const awaited = awaitedCounts(writes);
   const ordered: OrderedWrites<MapWriteOutcome> = {
     count: writes.length,
-    // An unconfirmed write must stay in the log, or a new leader could apply it again after the later ones.
+    // Keep no more writes in flight than the log retains. If an unconfirmed one left the log, a new leader could apply
+    // it again after the later ones.
     maxInFlight: halts ? (maps.ruleOf(channel)?.changes ?? 1) : 1,
     awaited: (index) => awaited[index],
     start(index, cancellation, finish) {

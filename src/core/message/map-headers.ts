@@ -67,7 +67,7 @@ const WRITE_PREFIX = 'map ';
 
 export type KeyCondition = 'always' | 'new' | 'exists';
 
-/** The parts of a write that only its leader reads. */
+/** The options of a map write. Only the map's leader reads them. */
 export interface WriteOptions {
   readonly ifUnchangedSince?: Position;
   /** Identifies the user or the anonymous connection that sets a key. */

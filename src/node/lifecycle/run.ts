@@ -184,7 +184,8 @@ async function openClients(components: NodeComponents, clients: string[]) {
           scripts[i],
           own[1]?.script,
         );
-        // A local trial refuses clients that connect to the machine's network address.
+        // Show the loopback address for a local trial, because it refuses clients that use the machine's network
+        // address.
         const isTrial = own.some(({ script }) => script.access.listener.state === 'local trial');
         clients.push(`${isTrial && server.bind === '0.0.0.0' ? '127.0.0.1' : reachable(server.bind)}:${port}`);
         opened.push(...own.map((slot) => ({ ...slot, port })));

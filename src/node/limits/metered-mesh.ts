@@ -199,7 +199,7 @@ class LimitedMaps extends MeteredMaps {
   override writeAsClient(...args: Parameters<MeshMaps['writeAsClient']>): void {
     const [subscriber, user, channel, { op }, done] = args;
     const rule = this.ruleOf(channel);
-    // A client must not use up the limit of a group to which it may not write.
+    // Count only a permitted write, so that a client cannot use up the limit of a group to which it may not write.
     const isAllowed = rule !== null && this.clientDenial(subscriber, user, channel, rule, op) === null;
     const refusal = isAllowed ? this.admitWrite(channel) : null;
     if (refusal === null) super.writeAsClient(...args);

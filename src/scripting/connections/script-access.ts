@@ -22,7 +22,7 @@ const MAX_UNKNOWN_ACTIONS = 10;
 /** Matches the removed functions that old copies of access.lua and deadlines.lua call. */
 const REMOVED_FUNCTIONS = /\b(mix\.access\.allows|host\.begin_change)\b/;
 const BECOMES_TRIAL =
-  'this version of the script no longer checks subscribes itself, and clients.subscribe is not set; set it, or restart the node to serve only this machine';
+  'this version of the script no longer checks subscribes itself, so it needs clients.subscribe, which is not set; set it, or restart the node to serve only this machine';
 
 interface TrialResponse {
   readonly accept: false;

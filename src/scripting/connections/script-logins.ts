@@ -168,7 +168,7 @@ export class ScriptLogins {
       return hash === undefined ? null : claims.get(hash)!;
     };
     const candidates = new Set(ids.flatMap((id) => this.byId.get(id)));
-    // Claims are revoked too rarely to be worth an index.
+    // Scan all logins, because claims are revoked too rarely to be worth an index.
     if (claims.size > 0) for (const [state, login] of this.logins) if (byClaim(login) !== null) candidates.add(state);
     const closed: RecordKey[] = [];
     for (const state of candidates) {

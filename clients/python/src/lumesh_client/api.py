@@ -1450,7 +1450,7 @@ class ChannelsGetParams(Params[ChannelsGetResult]):
 @dataclass(frozen=True, kw_only=True)
 class GroupUsage:
     group: str
-    """The name of the group. `(no group)` sums the channels without a group, and `(other groups)` sums the groups that have no label of their own in the metrics."""
+    """The name of the group. `(no group)` sums the ungrouped channels, and `(other groups)` the groups without a metric label."""
     publishes_per_second: float
     """Publishes, map writes and stream writes."""
     deliveries_per_second: float

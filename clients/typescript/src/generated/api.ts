@@ -1144,7 +1144,7 @@ export interface ChannelsGetParams {
 }
 
 export interface GroupUsage {
-  /** The name of the group. `(no group)` sums the channels without a group, and `(other groups)` sums the groups that have no label of their own in the metrics. */
+  /** The name of the group. `(no group)` sums the ungrouped channels, and `(other groups)` the groups without a metric label. */
   group: string;
   /** Publishes, map writes and stream writes. */
   publishesPerSecond: number;

@@ -16,7 +16,7 @@ export function judge(
   { data, binary }: Pick<StoredEntry, 'data' | 'binary'>,
   ifGrowing: Unstored | null,
 ): MapHeaders | Unstored {
-  // A name with `*` and no keys is probably meant as a pattern.
+  // Refuse to clear an empty map whose name has `*`, because the name is probably meant as a pattern.
   if (mark[0] === 'clear' && index.size === 0 && channelLog.name.includes('*')) return 'key_not_found';
   if (mark[0] !== 'set' && mark[0] !== 'remove') return { mark: ['clear'], headers: '' };
   const old = index.get(mark[1]);

@@ -95,7 +95,7 @@ export class ForwardWorkload {
     this.processes.push(node);
   }
 
-  /** The site's next process may have a longer delay in its rule. */
+  /** Sometimes gives the site's next process a forwarding rule with twice the delay. */
   ended(site: DurableSite): void {
     const { scenario, cluster } = this.stage;
     const { random, isDraining } = this.clients;

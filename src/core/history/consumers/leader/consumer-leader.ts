@@ -273,7 +273,7 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
       usedAt: now,
       pending: new Pending(),
     };
-    // A new device is expected to start in the middle of a channel, but a backend may have to process every message.
+    // Report a late start only for a backend, which may need every message. A new device normally starts late.
     if (id.user === '' && start !== 'new' && offset > 0) this.losses.startedLate(id, record);
     channel.save(id, record);
     this.inventory.changed(id, 1);
