@@ -2,13 +2,19 @@
 
 const MIN_LENGTH = 16_384;
 
+let lastLength = 0;
 let last: WeakRef<{ readonly text: string; readonly bytes: Buffer }> | undefined;
 
+/**
+ * Caches a body only if it has the same length as the previous large one. V8 frees the target of a WeakRef only in a full
+ * garbage collection, so caching every body would make those collections more frequent.
+ */
 export function sharedBody(body: string | Uint8Array): string | Uint8Array {
   if (typeof body !== 'string' || body.length < MIN_LENGTH) return body;
   const known = last?.deref();
   if (known?.text === body) return known.bytes;
   const bytes = Buffer.from(body);
-  last = new WeakRef({ text: body, bytes });
+  if (body.length === lastLength) last = new WeakRef({ text: body, bytes });
+  lastLength = body.length;
   return bytes;
 }

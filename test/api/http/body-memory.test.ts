@@ -1,4 +1,5 @@
 import t from 'tap';
+import { sharedBody } from '../../../src/api/http/body-cache.js';
 import { Request } from '../../../src/api/http/request.js';
 import { isCollected } from '../../support/collected.js';
 
@@ -14,4 +15,16 @@ t.test('HTTP request: does not retain its body while it waits for a response', a
   }
   t.ok(await isCollected(receiveBody()));
   t.notOk(request.finished);
+});
+
+t.test('HTTP response: only a large body that repeats is cached', async (t) => {
+  for (const length of [20_001, 20_002]) {
+    const body = 'é'.repeat(length);
+    const [first, bytes] = [sharedBody(body), sharedBody(body)];
+    t.ok(first !== bytes, 'the first response is not cached');
+    t.ok(Buffer.from(body).equals(bytes));
+    t.ok(sharedBody(body) === bytes, 'later responses share the bytes');
+    const other = 'x'.repeat(length);
+    t.ok(String(sharedBody(other)) === other, 'another body of the same length keeps its text');
+  }
 });
