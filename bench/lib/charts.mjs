@@ -42,7 +42,7 @@ function panel({ label, samples, comparison, setup }, left, top) {
       text(end + 6, y, format(median(values))),
     ];
   });
-  const title = `${setup.label}: ${label}`;
+  const title = setup.label ? `${setup.label}: ${label}` : label;
   return [text(left, top, title, ' class="title"'), ...bars];
 }
 

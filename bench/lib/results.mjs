@@ -71,7 +71,7 @@ export const range = (values) => `${format(Math.min(...values))}–${format(Math
 const setupKeyOf = ({ release, machine, runtime, nodeOptions }) =>
   JSON.stringify([release, machine, runtime, nodeOptions]);
 
-/** Groups the recorded scenarios by release, machine and runtime. The groups are labeled A, B and so on, newest release first. */
+/** Groups the recorded scenarios by release, machine and runtime. Several groups are labeled A, B and so on, newest release first. */
 export function setupsOf(scenarios, results) {
   const setups = new Map();
   for (const name of Object.keys(scenarios)) {
@@ -84,7 +84,7 @@ export function setupsOf(scenarios, results) {
   }
   return [...setups.values()]
     .sort((a, b) => b.release.localeCompare(a.release, 'en', { numeric: true }))
-    .map((setup, i) => ({ ...setup, label: String.fromCharCode('A'.charCodeAt(0) + i) }));
+    .map((setup, i) => ({ ...setup, label: setups.size > 1 ? String.fromCharCode('A'.charCodeAt(0) + i) : null }));
 }
 
 /** Lists every recorded metric, in the order of the scenarios. */

@@ -78,7 +78,8 @@ t.test(
     );
     const page = files['docs/performance.md'] + files['bench/results.md'];
     t.match(page, '| Cost | **2** (1–3) | 5 (4–6) | 9 |');
-    t.match(page, '| [Sample](../bench/results.md#sample) | Rate | NATS | 2.00× worse |');
+    t.match(page, '| [Sample](../bench/results.md#sample) | Rate | NATS | 2.00× worse |\n', 'one setup has no letter');
+    t.match(page, 'The figures are for lumesh 0.2.0 on two cores, with Node.js 24 ');
     t.match(
       page,
       '| Delay | 2 (1–5) | 6 (4–7) |',
@@ -133,6 +134,7 @@ t.test('bench report: names the setup of each figure', async (t) => {
     'on two cores, with Node.js 24 and the default options of Node.js. **It had no warm-up.**',
   );
   t.match(files['bench/results.md'], 'on four cores, with Node.js 24 and `--flag`.');
+  t.match(files['docs/performance.md'], '| Pause | NATS | 3.00× worse | B |');
 });
 
 t.test(
@@ -148,7 +150,7 @@ t.test(
     t.match(files['README.md'], '| 2 (1–8) | 7 (5–9) | tie |');
     t.match(files['README.md'], 'in at least one measurement.\n');
     const titles = files['docs/figures/performance-headlines.svg'].match(/(?<="title">)[^<]+/g);
-    t.match(titles, [/^A: A message to a user who is online/, /^A: A broadcast/]);
+    t.match(titles, [/^A message to a user who is online/, /^A broadcast/]);
   },
 );
 
