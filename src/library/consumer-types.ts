@@ -159,6 +159,6 @@ export interface ConsumerList {
   readonly nextCursor: string | null;
   /** The same as `nextCursor`. */
   readonly next: string | null;
-  /** The nodes that did not respond. The consumers of the channels that they lead are missing. */
+  /** The nodes whose consumers may be missing, because they did not respond or are still taking over their channels. */
   readonly unconfirmed: readonly string[];
 }

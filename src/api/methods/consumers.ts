@@ -9,17 +9,7 @@ import type { Position } from '../../core/message/message.js';
 import { PUBLISHERS, READERS } from '../auth/authenticator.js';
 import { excerpt } from '../json.js';
 import { given, notExactlyOne, refusing } from './combinations.js';
-import {
-  count,
-  EXAMPLE_POSITION,
-  flag,
-  method,
-  nextCursor,
-  noResult,
-  text,
-  texts,
-  unconfirmed,
-} from './declaration.js';
+import { count, EXAMPLE_POSITION, flag, method, nextCursor, noResult, text, texts } from './declaration.js';
 import {
   channelFilter,
   channelName,
@@ -152,7 +142,9 @@ const list = z.object({
     )
     .describe('Sorted by channel. A page can be short or empty although more follow.'),
   nextCursor,
-  unconfirmed,
+  unconfirmed: texts(
+    'Nodes whose consumers may be missing, because they did not respond in time or are still taking over their channels.',
+  ),
 });
 
 const ofChannel = ({ channel }: { readonly channel: string }): string[] => [channel];

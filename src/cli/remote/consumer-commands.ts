@@ -46,7 +46,7 @@ export async function list(
     );
   });
   for (const note of notes) print(note);
-  if (unconfirmed.size > 0) print(`The list is incomplete: no response from ${[...unconfirmed].join(', ')}.`);
+  if (unconfirmed.size > 0) print(`The list may be incomplete: not confirmed by ${[...unconfirmed].join(', ')}.`);
 }
 
 export async function retry(

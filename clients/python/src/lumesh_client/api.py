@@ -1150,7 +1150,7 @@ class ConsumersListResult:
     next_cursor: str | None
     """The `cursor` of the next page, or null on the last page."""
     unconfirmed: list[str]
-    """Nodes that did not respond in time."""
+    """Nodes whose consumers may be missing, because they did not respond in time or are still taking over their channels."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -901,7 +901,7 @@ export interface ConsumersListResult {
   consumers: Array<Consumer>;
   /** The `cursor` of the next page, or null on the last page. */
   nextCursor: string | null;
-  /** Nodes that did not respond in time. */
+  /** Nodes whose consumers may be missing, because they did not respond in time or are still taking over their channels. */
   unconfirmed: Array<string>;
 }
 

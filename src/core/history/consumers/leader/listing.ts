@@ -15,19 +15,23 @@ export interface ListQuery {
   readonly type?: ConsumerInfo['kind'];
   readonly after: string;
   readonly limit: number;
+  /** The term by which the sender has chosen the nodes to ask. Release 0.16.0 omits it. */
+  readonly term?: number;
 }
 
 /** The consumers that follow a cursor. `upTo` is the cursor at which the node stopped, or null if it has no more. */
 export interface NodePage {
   readonly consumers: readonly ConsumerInfo[];
   readonly upTo: string | null;
+  /** True if the node is in another term than the sender, or may lack the newest state of a channel that it leads. */
+  readonly isPartial?: boolean;
 }
 
 export interface ConsumerList {
   readonly ok: true;
   readonly consumers: readonly ConsumerInfo[];
   readonly next: string | null;
-  /** The nodes that did not respond. The consumers of the channels that they lead are missing. */
+  /** The nodes that sent no page or a partial one. The consumers of the channels that they lead may be missing. */
   readonly unconfirmed: readonly string[];
 }
 
@@ -108,6 +112,8 @@ function addAges(channels: LedChannels, rows: readonly Figures[], done: (consume
   read();
 }
 
+const isComplete = (page?: NodePage | null): boolean => Boolean(page) && !page!.isPartial;
+
 /** The merged page ends where the first node stopped, because that node may have more consumers after it. */
 export function mergePages(
   byNode: ReadonlyMap<string, NodePage | null>,
@@ -126,6 +132,6 @@ export function mergePages(
     ok: true,
     consumers: complete.slice(0, limit),
     next: complete.length > limit ? cursorOf(complete[limit - 1]) : upTo,
-    unconfirmed: [...byNode.keys()].filter((nodeId) => byNode.get(nodeId) === null).sort(),
+    unconfirmed: [...byNode.keys()].filter((nodeId) => !isComplete(byNode.get(nodeId))).sort(),
   };
 }

@@ -46,6 +46,11 @@ export class ClusterState {
     this.lostLeaders = new LostLeaders(context, owner);
   }
 
+  /** The nodes that stored replicas in the latest term that this node knows. They may have stopped since. */
+  get lastStoringNodes(): readonly string[] {
+    return this.lastPlacement === null ? [] : nodeIdsOf(storingMembers(this.lastPlacement.roster));
+  }
+
   /** Returns true if the nodes with data directories have changed. */
   refreshView(): boolean {
     const before = this.view;

@@ -67,6 +67,11 @@ export class LedChannels {
     return this.term.leadership.transfer === 'running';
   }
 
+  /** True if some channels are unavailable, because all nodes with their newest state are missing. */
+  get isDegraded(): boolean {
+    return !this.term.survivors.isComplete;
+  }
+
   ruleOf(name: string): HistoryRule | null {
     return this.term.owner.policies.of(name);
   }
