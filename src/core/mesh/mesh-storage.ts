@@ -31,6 +31,11 @@ export class MeshStorage {
     else done({ channels: [], upTo: null });
   }
 
+  /** The nodes that stored replicas in the latest term. A node without a data directory knows them too. */
+  get lastStoringNodes(): readonly string[] {
+    return this.parts.history?.durable.cluster.lastStoringNodes ?? [];
+  }
+
   /** Returns the names of this node's logs in memory, including empty and internal ones. */
   namesInMemory(): string[] {
     return this.parts.history?.memory.logs.names() ?? [];

@@ -94,7 +94,7 @@ export function createAdmin(
     meter: deps.metrics,
   };
   const snapshots = serveSnapshots(mesh, local);
-  const retained = listRetained(mesh);
+  const retained = listRetained(mesh, deps.config);
   const admin: Admin = {
     'nodes.list': listNodes(mesh, self),
     'nodes.samples': listSamples(mesh, deps.samples),

@@ -3,6 +3,7 @@
  * complete, and the merged page ends at the first of those names.
  */
 
+import type { Config } from '../../config/schema.js';
 import { isInternalChannel, RESUMABLE_PREFIX } from '../../core/channels/internal-names.js';
 import { isPatternName, Pattern } from '../../core/channels/pattern.js';
 import { RETAINED_LIST } from '../../core/features.js';
@@ -52,10 +53,10 @@ export interface RetainedPage {
 export type RetainedList = (query: RetainedQuery, done: (page: RetainedPage) => void) => void;
 
 /** Only the nodes with stored data know which other nodes have some. */
-const NO_STORAGE = 'the history rules have durable channels, but no node that stores them has responded';
+const NO_STORAGE = 'the cluster may have durable channels or streams, but no node that stores them has responded';
 
 /** Registers this node's request handler and returns a function that queries all nodes. */
-export function listRetained(mesh: Mesh): RetainedList {
+export function listRetained(mesh: Mesh, config: Config): RetainedList {
   const request = mesh.cluster.defineRequest<RetainedQuery, NodePage>(
     ofFeature(RETAINED_LIST, 'page'),
     (query, respond) => {
@@ -70,8 +71,10 @@ export function listRetained(mesh: Mesh): RetainedList {
       const names = new Set(items.map(({ name }) => name));
       const countOf = ({ rows }: Rows): number =>
         new Set(rows.map(([name]) => name).filter((name) => names.has(name))).size;
+      const reported = pages.flatMap((page) => page.storageNodes);
+      const storing = reported.length > 0 ? reported : mesh.storage.lastStoringNodes;
       // A node that was declared dead may only be cut off, and then brings its history in memory back.
-      const expected = [...pages.flatMap((page) => page.storageNodes), ...mesh.partition.deadMembers()];
+      const expected = [...storing, ...mesh.partition.deadMembers()];
       const absent = [...new Set(expected)].filter((node) => !responses.has(node));
       done({
         items,
@@ -87,10 +90,16 @@ export function listRetained(mesh: Mesh): RetainedList {
               : `${node} did not respond: ${text}`,
           ),
           ...absent.map((node) => `${node} may retain data, but is not running or cannot be reached`),
-          ...(mesh.rules.hasDurableRules && pages.every((page) => page.storageNodes.length === 0) ? [NO_STORAGE] : []),
+          ...(reported.length === 0 && expectsDisks(mesh, config) ? [NO_STORAGE] : []),
         ],
       });
     });
+}
+
+/** A gateway has no settings for the data of the full nodes, so it cannot rule out disks while it knows no such node. */
+function expectsDisks({ rules, cluster }: Mesh, { node, servers }: Config): boolean {
+  const lacksFullNodes = node.role === 'gateway' && !cluster.isGateway(cluster.self().nodeId);
+  return rules.hasDurableRules || servers.some(({ protocol }) => protocol === 'durable-streams') || lacksFullNodes;
 }
 
 function storageNodesOf(mesh: Mesh): string[] {
