@@ -33,8 +33,10 @@ export const lastsForYears = ({ revokedAt, expiresAt }: Revocation): boolean =>
 
 export class Revocations {
   readonly lists: Readonly<Record<ListName, RevocationList>>;
-  /** The longest time from issue to expiry among the revocable tokens that this node has seen. */
-  longestLifetimeMs = 0;
+  /** The longest time from issue to expiry among the tokens with a user or an ID that this node has seen. */
+  private longestLifetimeMs = 0;
+  /** The same for all tokens, including those of guests, which only a claim can revoke. */
+  private longestOfAllMs = 0;
   /** Like `longestLifetimeMs`, but only among the tokens that have an expiry. */
   longestExpiringMs = 0;
   private readonly lifetimes: TokenLifetimes;
@@ -96,6 +98,11 @@ export class Revocations {
     return target.claim === undefined ? this.limited(this.lifetimes.latestOf(target)) : 0;
   }
 
+  /** Returns the longest lifetime of the seen tokens that a record of this kind could revoke. */
+  longestLifetimeFor(key: RecordKey): number {
+    return targetOf(key).claim === undefined ? this.longestLifetimeMs : this.longestOfAllMs;
+  }
+
   /** Returns the time up to which a user's revocation must reach to cover the early tokens that this node has seen, or 0. */
   tokensIssuedAt({ list, key }: RecordKey): number {
     return list === 'users' ? this.early.latestOf(key) : 0;
@@ -121,9 +128,10 @@ export class Revocations {
   }
 
   private recordLifetime({ user, sid, jti, issuedAt, expiresAt }: TokenFacts): void {
-    if (user === '' && sid === undefined && jti === undefined) return;
     const start = issuedAt > 0 ? issuedAt : this.now();
     const lifetimeMs = Math.min(Math.ceil(expiresAt - start), MAX_LIFETIME_MS);
+    this.longestOfAllMs = Math.max(this.longestOfAllMs, lifetimeMs);
+    if (user === '' && sid === undefined && jti === undefined) return;
     this.longestLifetimeMs = Math.max(this.longestLifetimeMs, lifetimeMs);
     if (Number.isFinite(expiresAt)) this.longestExpiringMs = Math.max(this.longestExpiringMs, lifetimeMs);
   }
