@@ -130,6 +130,35 @@ const demoStartsBundle = {
   },
 };
 
+/** A copy of wasmoon's binary whose memory starts at 2 MiB instead of 16 MiB, and grows as usual. */
+const LUA_BINARY = resolve(OUTPUT, 'lua.wasm');
+
+/**
+ * V8 runs a full garbage collection after every 64 MiB of new WebAssembly memory, even if that memory is unused. With the original
+ * binary, that is after every fourth Lua VM, and the tests create thousands. dist/ uses the original.
+ */
+function writeLuaBinary() {
+  const binary = readFileSync(createRequire(import.meta.url).resolve('wasmoon/dist/glue.wasm'));
+  // The memory section declares one memory of 256 to 32,768 pages. The new minimum of 32 is padded to the same two bytes.
+  const at = binary.indexOf('050701018002808002', 'hex');
+  if (at < 0) throw new Error("wasmoon's binary has another memory section; update writeLuaBinary in test/build.mjs");
+  binary.write('05070101a000808002', at, 'hex');
+  writeFileSync(LUA_BINARY, binary);
+}
+
+const LUA_LOADER = /src.scripting.vm.wasm\.ts$/;
+const withLuaBinary = (text) => text.replace("'wasmoon/dist/glue.wasm'", JSON.stringify(LUA_BINARY));
+
+const loadsLuaBinary = {
+  name: 'loads-lua-binary',
+  setup(bundler) {
+    bundler.onLoad({ filter: LUA_LOADER }, ({ path }) => ({
+      contents: withLuaBinary(readFileSync(path, 'utf8')),
+      loader: 'ts',
+    }));
+  },
+};
+
 const BUNDLE_OPTIONS = {
   bundle: true,
   platform: 'node',
@@ -137,8 +166,11 @@ const BUNDLE_OPTIONS = {
   format: 'esm',
   banner: { js: REQUIRE_BANNER },
   plugins: [keepModulePaths, loadWithRequire()],
-  // esbuild cannot follow the imports of this package's default build, which is UMD.
-  alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' },
+  alias: {
+    // esbuild cannot follow the imports of this package's default build, which is UMD.
+    'jsonc-parser': 'jsonc-parser/lib/esm/main.js',
+    'async-hook-domain': './test/runner/domain.mjs',
+  },
   logLevel: 'error',
 };
 
@@ -151,7 +183,7 @@ async function bundleProgram() {
     ...BUNDLE_OPTIONS,
     stdin: { contents: "import './src/main.ts';", resolveDir: '.' },
     write: false,
-    plugins: [keepModulePaths, demoStartsBundle, loadWithRequire(UNBUNDLED)],
+    plugins: [keepModulePaths, demoStartsBundle, loadsLuaBinary, loadWithRequire(UNBUNDLED)],
     external: UNBUNDLED,
     banner: { js: "(async (require, importMeta) => { 'use strict';" },
     footer: { js: '})' },
@@ -213,7 +245,7 @@ function wrapPackage(name, entryPoints) {
 /** Compiles one TypeScript file into the output folder. `text` replaces the file's contents in mutation tests. */
 export async function compile(path, output = OUTPUT, text = readFileSync(path, 'utf8')) {
   const setup = `./${relative(dirname(path), 'test/setup.js').replaceAll(sep, '/')}`;
-  const { code } = await transform(text, {
+  const { code } = await transform(output === OUTPUT && LUA_LOADER.test(path) ? withLuaBinary(text) : text, {
     banner: /\.(test|check|soak)\.ts$/.test(path) ? `import ${JSON.stringify(setup)};` : '',
     loader: 'ts',
     target: 'node20',
@@ -239,6 +271,7 @@ async function buildChanged() {
     .filter((path) => path.endsWith('.ts'));
   const tools = [
     import.meta.filename,
+    'test/runner/domain.mjs',
     'test/runner/launcher.mjs',
     'scripts/require-plugin.mjs',
     'node_modules/.package-lock.json',
@@ -249,6 +282,7 @@ async function buildChanged() {
   rmSync(isFull ? OUTPUT : STAMP, { recursive: true, force: true });
   if (isFull) {
     writeNodeScript();
+    writeLuaBinary();
     for (const [name, entryPoints] of Object.entries(WRAPPED)) wrapPackage(name, entryPoints);
     // Node.js reads the nearest package.json for every import, and the project's own has an `exports` field to parse.
     mkdirSync(join(OUTPUT, 'src'));

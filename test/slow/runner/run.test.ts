@@ -37,6 +37,13 @@ for (const [mode, options] of Object.entries({ 'a shared process': '', 'separate
     t.equal(shell(`${command} --no-build`).lastLine, '0 passed, 1 failed', 'the command runs only the failed test');
   });
 
+  t.test(`Test runner: in ${mode}, an uncaught error fails only the running test`, async (t) => {
+    const { status, stdout, lastLine } = run(['throws-later', 'passes'], options);
+    t.strictSame([status, lastLine], [1, '3 passed, 2 failed']);
+    t.match(stdout, /FAILED \S+throws-later\.ts: throws in a timer\n +thrown in a timer/);
+    t.match(stdout, /FAILED \S+throws-later\.ts: leaves a rejection unhandled\n +nested > never handled/);
+  });
+
   t.test(`Test runner: in ${mode}, reports skips at any depth without failing`, async (t) => {
     const { status, stdout, lastLine } = run(['skips', 'skips-all', 'passes'], options);
     t.strictSame([status, lastLine], [0, '3 passed, 0 failed']);
@@ -63,6 +70,12 @@ for (const [mode, options] of Object.entries({ 'a shared process': '', 'separate
     t.match(stdout, /ended by SIGKILL.*\n +Repeat: .*fails-at-exit\.ts/);
   });
 }
+
+t.test('Test runner: an error before the first test ends the process, although a timer is active', async (t) => {
+  const { status, stdout } = run(['throws-in-setup']);
+  t.equal(status, 1);
+  t.match(stdout, /exited with code 1[\s\S]*thrown in the setup/);
+});
 
 t.test('Test runner: ends a process that hangs, and reports a failure', async (t) => {
   const { status, stdout, lastLine } = run(['hangs'], '--timeout 2');
