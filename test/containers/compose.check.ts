@@ -80,7 +80,7 @@ test('docker-compose.yml', async (t) => {
   });
 
   await step('has the console, the command and the license, and accepts the host names of the nodes', async (t) => {
-    for (const path of ['/', '/centrifuge.js'])
+    for (const path of ['/', '/centrifuge.js', '/console/preact.js'])
       t.equal((await fetch(`http://127.0.0.1:6789${path}`, { dispatcher })).status, 200, path);
     t.match(await sh('docker compose exec node-1 lumesh members --api http://node-2:6789'), 'node-3');
     t.equal(await sh('docker compose exec node-1 cat LICENSE'), project.read('LICENSE').trim());
@@ -256,7 +256,8 @@ test('lumesh compose: starts without a warning, and an open page survives a lost
   await finishOrder(page, 'Kettle', 'Cancel');
   t.strictSame(await notices(page), ['Refunded: Kettle', 'Canceled: Cups', 'Shipped: Teapot']);
 
-  project.edit('shop/backend.mjs', (text) => `import 'lumesh-client';\n${text.replace('Shipped: ', 'Sent: ')}`);
+  project.edit('shop/backend.mjs', (text) => text.replace("'Shipped'", "'Sent'"));
+  project.edit('shop/backend.mjs', (text) => `import 'lumesh-client';\n${text}`);
   await t.rejects(sh(update), /Cannot find package 'lumesh-client'.*Nothing was replaced/s);
   t.equal(await containers(), firstContainers);
   await sh(`cd shop && npm pack "${resolve('clients/typescript')}" && npm install --ignore-scripts --offline ./*.tgz`);
