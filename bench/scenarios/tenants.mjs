@@ -15,7 +15,8 @@ const OTHERS_PER_SECOND = 200;
 const BATCH = quick ? 100 : 1000;
 const MULTIPLE = 10;
 const LIMIT = 100;
-const TURNS = quick ? 1 : 4;
+/** With fewer turns, the p99 depends on whether a single full garbage collection falls into a flood. */
+const TURNS = quick ? 1 : 15;
 const DATA = 'x'.repeat(64);
 const WITH_LIMIT = {
   groupLimit: JSON.stringify({ perSecond: LIMIT, overrides: [{ groups: ['unlimited'], perSecond: 0 }] }),
@@ -88,7 +89,7 @@ function delayOf(outcomes, fraction) {
 const CASES = {
   async limited(observe) {
     // The nodes compile the path of a refusal, and compact what the capacity run has stored.
-    await observe(duration(8), 'limited');
+    await observe(duration(30), 'limited');
     const [quiet, flooded] = [[], []];
     for (let turn = 0; turn < TURNS; turn++) {
       quiet.push(...(await observe(duration(3))));
@@ -136,7 +137,7 @@ async function measure(system, flood, cases) {
 
 export const tenants = {
   title: 'One tenant floods the cluster',
-  description: `Three nodes with disks serve 100 tenants through one API user. ${OTHER_TENANTS} of them publish ${OTHERS_PER_SECOND} durable messages per second in all, over HTTP and without retries. One offers ${MULTIPLE} times the cluster's capacity in batches of 1,000 channels, without waiting for responses. With a \`groupLimit\` of ${LIMIT}, four floods of 3 seconds alternate with quiet periods. A flood without a limit then lasts 12 seconds.`,
+  description: `Three nodes with disks serve 100 tenants through one API user. ${OTHER_TENANTS} of them publish ${OTHERS_PER_SECOND} durable messages per second in all, over HTTP and without retries. One offers ${MULTIPLE} times the cluster's capacity in batches of 1,000 channels, without waiting for responses. With a \`groupLimit\` of ${LIMIT}, ${TURNS} floods of 3 seconds alternate with quiet periods. A flood without a limit then lasts 12 seconds.`,
   systems: [
     { name: 'lumesh', start: (settings) => startCluster({ channelGroups: '["{group}:*"]', ...settings }) },
     { name: 'lumesh, without groups', start: () => startCluster({}) },
@@ -161,7 +162,7 @@ export const tenants = {
     return using(
       () => start(hasLimit ? WITH_LIMIT : {}),
       (system) => withFlood(system, (flood) => measure(system, flood, cases)),
-      180_000,
+      300_000,
     );
   },
 };
