@@ -363,6 +363,40 @@ t.test('Running gateway: a subscribe that is in progress when the run changes is
   t.strictSame(tab.events, []);
 });
 
+t.test('Running gateway: a replay from a stored position that a restore has lost does not start over', async (t) => {
+  const stage = new GatewayStage();
+  const { subscriptions, components } = stage.gateway.node!.mesh;
+  const subscriber = { id: 'phone', onMessage: () => true, replay: () => {} };
+  const outcomes: SubscribeOutcome[] = [];
+  const consumer = { ...PHONE, notify: () => {} };
+  const act = (action: () => void) => {
+    stage.turn(stage.gateway, action);
+    stage.run(300);
+  };
+  const subscribe = () =>
+    act(() => subscriptions.subscribe(subscriber, CHANNEL, (outcome) => outcomes.push(outcome), { consumer }));
+  const acknowledge = () =>
+    act(() => subscriptions.acknowledge(subscriber, CHANNEL, stage.model.lastPosition(), () => {}));
+  subscribe();
+  acknowledge();
+  stage.backUp(stage.site);
+  stage.publish(stage.site);
+  acknowledge();
+  act(() => subscriptions.unsubscribe(subscriber, CHANNEL));
+
+  const withheld: (() => void)[] = [];
+  override(components.history.recoveries, 'start', (start) => (...args) => {
+    if (withheld.length > 0) start(...args);
+    else withheld.push(() => start(...args));
+  });
+  subscribe();
+  stage.restore({ keepsGateways: true }).run(1000).publish(stage.site);
+  act(withheld[0]);
+  t.match(outcomes[1], { ok: false, reason: 'timeout' });
+  subscribe();
+  t.match(outcomes[2], { ok: true, history: { replay: [{ position: { offset: 2 } }] } });
+});
+
 // The following tests reserve keys, as writes to maps do.
 
 t.test('Running gateway: a retry is stored again if the restored term has the number of a lost one', async (t) => {
