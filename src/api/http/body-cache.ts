@@ -1,12 +1,13 @@
 /** Lets consecutive responses with the same large body share its bytes, instead of each socket making a copy. */
+import { crc32 } from 'node:zlib';
 
 const MIN_LENGTH = 16_384;
 
-let lastLength = 0;
+let lastChecksum = 0;
 let last: WeakRef<{ readonly text: string; readonly bytes: Buffer }> | undefined;
 
 /**
- * Caches a body only if it has the same length as the previous large one. V8 frees the target of a WeakRef only in a full
+ * Caches a body only if it has the same checksum as the previous large one. V8 frees the target of a WeakRef only in a full
  * garbage collection, so caching every body would make those collections more frequent.
  */
 export function sharedBody(body: string | Uint8Array): string | Uint8Array {
@@ -14,7 +15,8 @@ export function sharedBody(body: string | Uint8Array): string | Uint8Array {
   const known = last?.deref();
   if (known?.text === body) return known.bytes;
   const bytes = Buffer.from(body);
-  if (body.length === lastLength) last = new WeakRef({ text: body, bytes });
-  lastLength = body.length;
+  const checksum = crc32(bytes);
+  if (checksum === lastChecksum) last = new WeakRef({ text: body, bytes });
+  lastChecksum = checksum;
   return bytes;
 }

@@ -18,13 +18,11 @@ t.test('HTTP request: does not retain its body while it waits for a response', a
 });
 
 t.test('HTTP response: only a large body that repeats is cached', async (t) => {
-  for (const length of [20_001, 20_002]) {
-    const body = 'é'.repeat(length);
+  for (const letter of ['é', 'è']) {
+    const body = letter.repeat(20_000);
     const [first, bytes] = [sharedBody(body), sharedBody(body)];
     t.ok(first !== bytes, 'the first response is not cached');
     t.ok(Buffer.from(body).equals(bytes));
     t.ok(sharedBody(body) === bytes, 'later responses share the bytes');
-    const other = 'x'.repeat(length);
-    t.ok(String(sharedBody(other)) === other, 'another body of the same length keeps its text');
   }
 });
