@@ -42,7 +42,7 @@ function section(name, { title, description, caveat }, result, rows) {
   return [...heading, table([source, ...systems], cells), setup].join('\n\n');
 }
 
-/** Formats a table of metrics. Each row begins with its scenario, and ends with its setup if there are several. */
+/** Formats a table of metrics. Each row begins with its scenario, and ends with its letter if there are several setups. */
 function metricTable(header, rows, cellsOf) {
   const setupCell = (text) => (rows[0]?.setup.label ? [text] : []);
   return table(
