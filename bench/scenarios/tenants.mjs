@@ -53,7 +53,7 @@ async function withFlood({ apis }, use) {
   }
 }
 
-/** Returns a function that publishes for the other tenants for some seconds, and resolves with the outcome of each publish. */
+/** Returns a function that publishes for the other tenants for the given time, and resolves with the outcome of each publish. */
 function otherTenants({ apis }) {
   const post = httpCaller(apis, 'publish');
   let sent = 0;

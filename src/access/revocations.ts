@@ -98,7 +98,7 @@ export class Revocations {
     return target.claim === undefined ? this.limited(this.lifetimes.latestOf(target)) : 0;
   }
 
-  /** Returns the longest lifetime of the seen tokens that a record of this kind could revoke. */
+  /** Returns the longest token lifetime that this node has seen. The tokens of guests count only if `key` names a claim. */
   longestLifetimeFor(key: RecordKey): number {
     return targetOf(key).claim === undefined ? this.longestLifetimeMs : this.longestOfAllMs;
   }

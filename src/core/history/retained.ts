@@ -18,7 +18,7 @@ export interface Retained {
 }
 
 export interface StoreQuery {
-  /** The start of the names to list. Streams are listed only if it begins with their internal prefix. */
+  /** Only names with this prefix are listed. To list streams, begin it with their internal prefix. */
   readonly prefix: string;
   readonly after: string;
   readonly limit: number;

@@ -62,7 +62,8 @@ export function pipelineOf(rules: OrderedTarget['rules'], channel: string): { ma
 function maxInFlightOf(rule: HistoryRule | null, canHalt: boolean): number {
   if (rule === null || rule.size === 0) return Number.POSITIVE_INFINITY;
   // Keep at most `size` messages in flight. If an unconfirmed one left the history, a new leader would store it again
-  // after the later ones. Without `haltsIfFull`, a channel that can refuse gets one message at a time.
+  // after the later ones. A rule with `whenFull: refuse` allows only one message in flight, unless the leader supports
+  // `haltsIfFull`.
   return rule.whenFull === 'refuse' && !canHalt ? 1 : rule.size;
 }
 

@@ -140,8 +140,8 @@ export class LossReports {
   private askForRemoval(peer: Peer, recipient: Recipient, earliest: number): void {
     const sentAt = this.stamp();
     this.removal.send(peer.nodeId, { boot: this.boot, number: recipient.answers }, (response) => {
-      // If the request fails, ask again later. Assuming a removal would close clients whenever a link breaks twice in a
-      // row.
+      // If the request fails, ask again later. Treating the failure as proof that the peer had removed this node would
+      // close clients whenever a link breaks twice in a row.
       if (response === null) {
         recipient.sawThisNodeAt = Math.min(recipient.sawThisNodeAt ?? NEVER, earliest);
         return;

@@ -95,7 +95,7 @@ export class ForwardWorkload {
     this.processes.push(node);
   }
 
-  /** Sometimes gives the site's next process a forwarding rule with twice the delay. */
+  /** Called when a node's process ends. At random, it doubles the delay of the forwarding rule for the next start. */
   ended(site: DurableSite): void {
     const { scenario, cluster } = this.stage;
     const { random, isDraining } = this.clients;

@@ -71,16 +71,19 @@ t.test('groupLimit: a large batch gets an error for each item, but few timeline 
   );
 });
 
-t.test('groupLimit: operations share a refusal only within one pause, and are not told to retry early', async (t) => {
-  const refusalAfter = (ms: number) => {
-    limitTime += ms;
-    return groupLimit.take('shared:a') ?? groupLimit.take('shared:a');
-  };
-  const first = refusalAfter(0);
-  t.equal(refusalAfter(49), first);
-  t.not(refusalAfter(1000), first);
-  t.equal(refusalAfter(999).limited.retryAfterSeconds, 0.05);
-});
+t.test(
+  'groupLimit: operations share a refusal only within one pause, and its retry time is never too early',
+  async (t) => {
+    const refusalAfter = (ms: number) => {
+      limitTime += ms;
+      return groupLimit.take('shared:a') ?? groupLimit.take('shared:a');
+    };
+    const first = refusalAfter(0);
+    t.equal(refusalAfter(49), first);
+    t.not(refusalAfter(1000), first);
+    t.equal(refusalAfter(999).limited.retryAfterSeconds, 0.05);
+  },
+);
 
 t.test('groupLimit: new groups do not end the pause of another one', async (t) => {
   limitTime += 5000;
