@@ -45,7 +45,7 @@ export class MergeChecker {
 
   /**
    * Checks that a side that started the channel again loses to an older history that still has messages (rule H8). The guarantee
-   * excludes histories whose ages differ by less than the delays between the nodes.
+   * excludes histories whose ages differ by less than the delays between the nodes and the drift of their clocks.
    */
   private watchChoices(node: SimNode): void {
     const { name, mesh } = node;
@@ -63,15 +63,21 @@ export class MergeChecker {
       const { epoch } = channelLog.epochHistory.at(-1)!;
       const kept = continued ?? { epoch, time: this.cluster.world.time.elapsed, transitMs: new Map() };
       this.origins.set(epoch, kept);
-      const older = candidates
-        .get(channelLog)
-        ?.find(({ time, transitMs }) => time + (transitMs.get(node) ?? 0) < kept.time);
+      const older = candidates.get(channelLog)?.find((origin) => this.isMeasurablyOlder(origin, kept, node));
       candidates.delete(channelLog);
       if (older === undefined) return;
       const describe = ({ epoch, time }: Origin): string => `${epoch} from ${time.toFixed(1)} ms`;
       const text = `${name} keeps the log ${describe(kept)} and discards the log ${describe(older)}, which has messages`;
       this.oracle.reportViolation('the older history survives', text, channelLog.name);
     });
+  }
+
+  /** Returns true if `log` seems older to `node` even if the slowest clock measured its age and the fastest measured `other`'s. */
+  private isMeasurablyOlder(log: Origin, other: Origin, node: SimNode): boolean {
+    const { elapsed } = this.cluster.world.time;
+    const rates = this.cluster.sites.map(({ clockRate }) => clockRate);
+    const ageMs = elapsed - log.time - (log.transitMs.get(node) ?? 0);
+    return ageMs * Math.min(...rates) > (elapsed - other.time) * Math.max(...rates);
   }
 
   private originOf({ epochHistory }: Pick<LogRange, 'epochHistory'>): Origin | undefined {

@@ -35,6 +35,30 @@ t.test(
   },
 );
 
+t.test(
+  'Simulator: a merge may discard the older history only if clock drift exceeds the difference in age',
+  async (t) => {
+    const failures = (headStartMs) => {
+      const stage = new HistoryStage({ nodes: 2, tuning: { profile: 'local' } }).ready();
+      const leader = [0, 1].find((i) => stage.node(i).nodeId === stage.node(0).mesh.replicasOf('h0')[0]);
+      // The leader's clock gains about a second before the merge.
+      Object.assign(stage.site(leader), { clockRate: 1.05 });
+      Object.assign(stage.node(leader).clock, { rate: 1.05 });
+      stage.partition([0], [1]).run(10_000);
+      stage
+        .publishTexts(1 - leader, 'h0', 'older')
+        .run(headStartMs)
+        .publishTexts(leader, 'h0', 'younger')
+        .run(20_000);
+      const { branches } = stage.node(leader).mesh.components.history.memory.leadership;
+      override(branches, 'choose', (choose) => (own, ...rest) => ({ ...choose(own, ...rest), best: own }));
+      stage.heal().run(15_000);
+      return invariantsOf(stage.sim.oracle.violations);
+    };
+    t.strictSame([failures(500), failures(2000)], [[], ['the older history survives']]);
+  },
+);
+
 t.test('Simulator: a node may become ready without a member only if that member has heard of its death', async (t) => {
   const isExcused = (hasHeard) => {
     const stage = new Stage().ready();
