@@ -11,6 +11,8 @@ export const DURABLE = 'durable';
 export const GROUP_USAGE = 'group-usage';
 /** A leader honors `Append.haltsIfFull`. */
 export const HALTING_APPEND = 'halting-append';
+/** Reports and full syncs of a log in memory carry `droppedOrigin`. */
+export const LOG_ORIGINS = 'log-origins';
 /** The requests by which a node tells another on which channels it may have missed publishes. */
 export const LOSS_REPORTS = 'loss-reports';
 /** A `Read` that purges can name the last position to remove. */
@@ -23,6 +25,7 @@ export const CLAIM_REVOCATIONS = 'claim-revocations';
 /** The features that a node of the previous release lacks. */
 export const FEATURES: readonly string[] = [
   HALTING_APPEND,
+  LOG_ORIGINS,
   LOSS_REPORTS,
   PARTIAL_PURGE,
   RETAINED_LIST,

@@ -362,6 +362,7 @@ function sizeOfReplicate(message: Replicate): number {
   if (message.purgedOffset !== 0) size += 1 + wire.varintLength(message.purgedOffset);
   if (message.logAgeMs !== 0) size += 1 + wire.varintLength(message.logAgeMs);
   if (message.seenViews !== 0) size += 1 + wire.varintLength(message.seenViews);
+  if (message.droppedOrigin !== '') size += 1 + wire.stringSize(message.droppedOrigin);
   return size;
 }
 
@@ -380,6 +381,7 @@ function writeReplicate(buffer: Buffer, start: number, message: Replicate): numb
   if (message.purgedOffset !== 0) { buffer[at++] = 88; at = wire.writeVarint(buffer, at, message.purgedOffset); }
   if (message.logAgeMs !== 0) { buffer[at++] = 96; at = wire.writeVarint(buffer, at, message.logAgeMs); }
   if (message.seenViews !== 0) { buffer[at++] = 104; at = wire.writeVarint(buffer, at, message.seenViews); }
+  if (message.droppedOrigin !== '') { buffer[at++] = 114; at = wire.writeString(buffer, at, message.droppedOrigin); }
   return at;
 }
 
@@ -397,6 +399,7 @@ function readReplicate(reader: wire.ByteReader, stop: number, names: ChannelInte
   let purgedOffset = 0;
   let logAgeMs = 0;
   let seenViews = 0;
+  let droppedOrigin = '';
   while (reader.at < stop) {
     const tag = reader.varint();
     switch (tag) {
@@ -413,11 +416,12 @@ function readReplicate(reader: wire.ByteReader, stop: number, names: ChannelInte
       case 88: purgedOffset = reader.varint(); break;
       case 96: logAgeMs = reader.varint(); break;
       case 104: seenViews = reader.varint(); break;
+      case 114: droppedOrigin = reader.text(); break;
       default: reader.skip(tag);
     }
   }
   if (channel === '') throw new wire.MalformedBatch('replicate frame has no channel');
-  return { kind: 'replicate', id, channel, epoch, from, entries, epochHistory, base, size, ttlMs, notifyOffset, purgedOffset, logAgeMs, seenViews };
+  return { kind: 'replicate', id, channel, epoch, from, entries, epochHistory, base, size, ttlMs, notifyOffset, purgedOffset, logAgeMs, seenViews, droppedOrigin };
 }
 
 function sizeOfReplicateAck(message: ReplicateAck): number {

@@ -39,6 +39,8 @@ export interface ReplicaStateEntry {
   readonly purgedOffset: number;
   /** The time since the log was created on any node. */
   readonly logAgeMs: number;
+  /** See `ChannelLog.droppedOrigin`. */
+  readonly droppedOrigin: string;
 }
 /**
  * Reports the sender's logs to the node that leads those channels in the sender's view. Sent between the view
@@ -154,6 +156,8 @@ export interface Replicate {
    * valid for one more view.
    */
   readonly seenViews: number;
+  /** At the start of a full sync, `ChannelLog.droppedOrigin`. Otherwise empty. */
+  readonly droppedOrigin: string;
 }
 /** Tells a replica or a new leader that presence hooks have received all entries before `notifyOffset`. */
 export interface NotifyOffset {

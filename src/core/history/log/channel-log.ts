@@ -65,6 +65,8 @@ export class ChannelLog<Log extends LogIndex = EntryLog> implements LogRange {
   purgedOffset = 0;
   /** When a log in memory was created on any node, on this node's clock. A reset does not change it. */
   createdAt = 0;
+  /** For a log in memory, the epoch of offset 1. Empty if `epochHistory` still has that epoch, or if it is unknown. */
+  droppedOrigin = '';
   /**
    * `touchedAt` is the time of the last write or read. `latestAt` is when the log last moved to the end of the
    * eviction order. Both are in milliseconds.

@@ -4,13 +4,17 @@
  * the members find them. Those logs must not replace the older ones that the members have kept.
  */
 import type { CoreContext } from '../../context.js';
+import { LOG_ORIGINS } from '../../features.js';
 import type { Peer } from '../../peers/peer.js';
 import type { ChannelLog, ReportedLog } from '../log/channel-log.js';
-import { epochIndex, isPrefix, type LogRange } from '../log/position.js';
+import { epochIndex, isPrefix, type LogRange, positionAt } from '../log/position.js';
 
 type Log = ChannelLog | ReportedLog;
 
-/** Two copies of one log can differ in age by this factor, because their nodes' clocks run at different rates. */
+/**
+ * Two copies of one log can differ in age by this factor, because their nodes' clocks run at different rates. The tolerance
+ * applies only if a log's origin is unknown, which can happen after a node of protocol version 4 has held or relayed the log.
+ */
 const AGE_TOLERANCE = 1.25;
 
 /** In a merge, a peer that has also restarted leaves the view until it has refuted the death of its earlier process. */
@@ -27,12 +31,22 @@ export const areRelated = (a: LogRange, b: LogRange): boolean =>
 /** Returns the log's age for a frame. It is at least 1, because 0 means unknown in protocol version 4. */
 export const logAgeOf = ({ createdAt }: ChannelLog, now: number): number => Math.max(1, Math.round(now - createdAt));
 
+/** Returns the log's `droppedOrigin` for a frame to `peer`. */
+export const droppedOriginFor = (peer: Peer | undefined, { droppedOrigin }: ChannelLog): string =>
+  peer?.supports(LOG_ORIGINS) ? droppedOrigin : '';
+
+/** Returns the log's origin, which is the epoch of offset 1, or an empty string if it is unknown. */
+export const originOf = ({ epochHistory, droppedOrigin }: Log): string =>
+  epochHistory[0]?.from === 1 ? positionAt(epochHistory, 1).epoch : droppedOrigin;
+
 /** Returns true if `log` was created although `other` already existed, and `other` still has entries. */
 function isRecreationOf(log: Log, other: Log, now: number): boolean {
   if (other.firstOffset > other.lastOffset || areRelated(log, other)) return false;
-  // A log that no longer has its first epoch may descend from the other one.
-  const mayShareOrigin = [log, other].some(({ epochHistory }) => epochHistory[0]?.from !== 1);
-  return now - other.createdAt > (now - log.createdAt) * (mayShareOrigin ? AGE_TOLERANCE : 1);
+  const [age, otherAge] = [now - log.createdAt, now - other.createdAt];
+  const [origin, otherOrigin] = [originOf(log), originOf(other)];
+  if (origin === '' || otherOrigin === '') return otherAge > age * AGE_TOLERANCE;
+  // Logs with the same origin are copies of one log, so only clock drift and delays make their ages differ.
+  return origin !== otherOrigin && otherAge > age;
 }
 
 export class BranchChoice {

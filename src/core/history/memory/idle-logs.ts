@@ -98,6 +98,7 @@ export class IdleLogPacker {
     log.save(cursor);
     cursor.writeSigned(Math.floor(channelLog.touchedAt));
     cursor.writeSigned(Math.floor(channelLog.touchedAt) - Math.floor(channelLog.createdAt));
+    cursor.writeText(channelLog.droppedOrigin);
     cursor.writeNumber(channelLog.lastOffset);
     cursor.writeNumber(channelLog.maxEntries);
     cursor.writeNumber(channelLog.ttlMs);
@@ -146,6 +147,7 @@ export class IdleLogPacker {
     channelLog.touchedAt = cursor.readSigned();
     channelLog.latestAt = channelLog.touchedAt;
     channelLog.createdAt = channelLog.touchedAt - cursor.readSigned();
+    channelLog.droppedOrigin = cursor.readText();
     channelLog.lastOffset = cursor.readNumber();
     channelLog.maxEntries = cursor.readNumber();
     channelLog.ttlMs = cursor.readNumber();

@@ -14,7 +14,7 @@ import type { Peer, Session } from '../../peers/peer.js';
 import { type ChannelLog, laterNotifyOffset } from '../log/channel-log.js';
 import { LeaderState } from '../log/leader-state.js';
 import { continued, epochIndex, isPrefix, type LogRange } from '../log/position.js';
-import { BranchChoice, isUnusedBeside } from './branch-choice.js';
+import { BranchChoice, isUnusedBeside, originOf } from './branch-choice.js';
 import { DiscardedLogs } from './discarded-logs.js';
 import { FetchRequests, isLastFrame } from './fetch-requests.js';
 import type { LogStore } from './log-store.js';
@@ -32,6 +32,7 @@ interface PendingFetch {
   /** The number of entries in the reported log. */
   readonly expectedEntries: number;
   readonly createdAt: number;
+  readonly droppedOrigin: string;
   /** The offset of the first of `entries`. */
   first: number;
   readonly entries: StoredEntry[];
@@ -174,6 +175,7 @@ export class Leadership {
       divergedOffset,
       expectedEntries,
       createdAt: best.createdAt ?? this.context.clock.now(),
+      droppedOrigin: best.droppedOrigin,
       first: 0,
       entries: [],
     });
@@ -244,6 +246,7 @@ export class Leadership {
     const isOtherBranch = pending.divergedOffset !== null && this.logs.maps.has(channel);
     const purgeUpTo = Math.max(isOtherBranch ? 0 : channelLog.purgedOffset, purgedOffset);
     channelLog.createdAt = pending.createdAt;
+    channelLog.droppedOrigin = pending.droppedOrigin;
     this.logs.resetLog(channelLog, epochHistory, 0, pending.first);
     this.logs.applyRule(channelLog, { size, ttlMs });
     this.logs.store(channelLog, pending.entries);
@@ -298,6 +301,7 @@ export class Leadership {
       from: lastOffset + 1,
       unverified,
     };
+    const origin = originOf(channelLog);
     if (reason !== null) this.discarded.add(channelLog, own);
     // After a partition, the entries of one branch stay readable, but they move to the new epoch. Recovery from any
     // older position, even one in the common prefix, must fail, because it would miss the messages of the discarded
@@ -308,6 +312,7 @@ export class Leadership {
       this.logs.rebase(channelLog, own, Math.max(0, ...reports.map((report) => report.purgedOffset)));
     } else if (isNew || reason !== null) this.logs.resetLog(channelLog, [own], 0, lastOffset + 1);
     else this.appendEpoch(channelLog, lastOffset, own);
+    channelLog.droppedOrigin = channelLog.epochHistory[0].from === 1 ? '' : origin;
     if (reason !== null) {
       meter.count('history_roots_total', 1, reason);
       log.warn('channel history was reset; clients cannot recover from earlier positions', {

@@ -75,7 +75,9 @@ function setup(slice = 1_000_000) {
   const report = (peer: Peer, lastOffset: number, epochHistory = [epoch('e-1')], first = 1, channel = 'c'): void =>
     leadership.onReplicaState(peer, {
       kind: 'replicaState',
-      entries: [{ channel, epochHistory, lastOffset, firstOffset: first, notifyOffset: 0, purgedOffset: 0 }],
+      entries: [
+        { channel, epochHistory, lastOffset, firstOffset: first, notifyOffset: 0, purgedOffset: 0, droppedOrigin: '' },
+      ],
     });
   const fetchResponse = (
     peer: Peer,

@@ -60,6 +60,7 @@ function setup() {
       ttlMs: 1e6,
       notifyOffset: 0,
       purgedOffset: 0,
+      droppedOrigin: '',
     };
     replica.onReplicate(peerOf(by)!, { kind: 'replicate', id: ++id, ...frame, ...more });
     const channelLog = logs.find(more.channel ?? 'c');
