@@ -1,5 +1,5 @@
 # The base image must use glibc, because uWebSockets.js has no binaries for musl (Alpine).
-FROM node:24-trixie-slim AS packages
+FROM node:26-trixie-slim AS packages
 WORKDIR /app
 COPY package.json package-lock.json ./
 # The binary of uWebSockets.js is an optional dependency, which npm skips without an error if its download fails. The
@@ -9,7 +9,7 @@ RUN npm ci --ignore-scripts && { node -e "require('uWebSockets.js')" \
 
 # Compiles LevelDB with a patch that reduces the writes of a large store and fixes several bugs
 # (docs/internals/dependencies.md). Docker repeats this only if the base image or one of the copied files has changed.
-FROM node:24-trixie-slim AS leveldb
+FROM node:26-trixie-slim AS leveldb
 # Some builders can reach only an npm registry. They get the prebuilt LevelDB, unless this argument has a value.
 ARG REQUIRE_LEVELDB_PATCH=
 RUN if apt-get update --error-on=any; then apt-get install --yes --no-install-recommends g++ make python3; \
@@ -31,7 +31,7 @@ RUN npm run bundle && npm prune --omit=dev --ignore-scripts \
   && find dist node_modules -type f \( -name '*.map' -o -name '*.ts' -o -name '*.[cm]ts' -o -path '*/hashring/tests/*' \) -delete
 COPY --from=leveldb /app/node_modules/classic-level/build node_modules/classic-level/build
 
-FROM node:24-trixie-slim
+FROM node:26-trixie-slim
 WORKDIR /app
 # Makes glibc return freed blocks of 128 KB or more to the operating system instead of retaining them (docs/sizing.md).
 ENV NODE_ENV=production MALLOC_MMAP_THRESHOLD_=131072

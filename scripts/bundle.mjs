@@ -9,7 +9,6 @@ import { loadWithRequire, REQUIRE_BANNER } from './require-plugin.mjs';
 const COMMONJS_PACKAGES = [
   '@grpc',
   'classic-level',
-  'commander',
   'grpc-health-check',
   'hashring',
   'jsonc-parser',
@@ -28,7 +27,7 @@ await build({
   bundle: true,
   packages: 'external',
   platform: 'node',
-  target: 'node20',
+  target: 'node26',
   format: 'esm',
   banner: { js: REQUIRE_BANNER },
   plugins: [loadWithRequire(COMMONJS_PACKAGES)],

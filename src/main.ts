@@ -9,9 +9,9 @@ import { limitIdleGc, stopYoungGenerationGrowth } from './cli/start/gc-tuning.js
 import { listenForSignals } from './cli/start/signals.js';
 import { limitBufferPool } from './runtime/retained.js';
 
-// Debian 12 ships Node.js 18, which would fail later with a confusing error about a missing function.
-if (Number.parseInt(process.versions.node, 10) < 20) {
-  process.stderr.write(`lumesh: Node.js 20 or later is required, but this is ${process.version}\n`);
+// An older Node.js would fail later with a confusing error about a missing function.
+if (Number.parseInt(process.versions.node, 10) < 26) {
+  process.stderr.write(`lumesh: Node.js 26 or later is required, but this is ${process.version}\n`);
   process.exit(2);
 }
 
@@ -28,7 +28,6 @@ if (isLongRunning || process.pid === 1) {
 if (process.argv[2] === 'start') process.on('SIGHUP', () => undefined);
 ignoreDebugSignal();
 
-// Set the flag early, because V8 11 (Node.js 20) crashes if it changes between two idle collections.
 if (isLongRunning) limitIdleGc();
 if (process.argv[2] === 'start') {
   stopYoungGenerationGrowth();

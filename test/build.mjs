@@ -2,7 +2,7 @@
  * Compiles the tests, and the source files that they import, to JavaScript in `build/`, where tap runs them. Compiling once is
  * much faster than starting a TypeScript loader in each of several hundred test processes.
  */
-import { execFileSync, fork } from 'node:child_process';
+import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import {
   copyFileSync,
@@ -33,7 +33,6 @@ const V8_FLAGS = [
   '--min-semi-space-size=16',
   '--initial-old-space-size=256',
   '--single-threaded-gc',
-  '--interrupt-budget=2000000',
   '--invocation-count-for-turbofan=30000',
   '--wasm-tiering-budget=20000000',
 ];
@@ -71,38 +70,15 @@ const WRAPPED = {
   ws: ['.'],
 };
 
-/**
- * Node.js compiles its built-in modules in every process unless its startup snapshot was made with the same V8 flags. This writes
- * such a snapshot, and returns the option that loads it. Other versions than 22 can refuse to start if a test adds a flag.
- */
-function writeSnapshot(name, flags) {
-  if (!process.versions.node.startsWith('22.') || process.platform === 'win32') return '';
-  const option = `--snapshot-blob=${resolve(OUTPUT, `${name}.snapshot`)}`;
-  const entry = join(OUTPUT, 'empty.cjs');
-  writeFileSync(entry, '');
-  execFileSync(process.execPath, [...flags, option, '--build-snapshot', entry]);
-  return `'${option}'`;
-}
-
-/**
- * Writes the script behind `NODE` in program.ts. If the run measures coverage, the script keeps tap's loader and uses no cached code.
- * runner/process.mjs starts test files with `--single-threaded`, so they have their own snapshot.
- */
+/** Writes the script behind `NODE` in program.ts. If the run measures coverage, the script keeps tap's loader and uses no cached code. */
 function writeNodeScript() {
-  // The flags differ between versions of V8, and an unknown flag is fatal.
-  const known = execFileSync(process.execPath, ['--v8-options'], { encoding: 'utf8' });
-  const flags = V8_FLAGS.filter((flag) => known.includes(`  ${flag.split('=')[0]} (`));
   mkdirSync(OUTPUT, { recursive: true });
   const script = `#!/bin/sh
 if [ "$_TAPJS_PROCESSINFO_COVERAGE_" != 1 ]; then
   unset NODE_OPTIONS
   export NODE_COMPILE_CACHE='${resolve(OUTPUT, 'compile-cache')}'
-  case $1 in
-    --single-threaded) set -- ${writeSnapshot('tests', [...flags, '--single-threaded'])} "$@" ;;
-    *) set -- ${writeSnapshot('programs', flags)} "$@" ;;
-  esac
 fi
-exec '${process.execPath}' ${flags.join(' ')} "$@"
+exec '${process.execPath}' ${V8_FLAGS.join(' ')} "$@"
 `;
   writeFileSync(join(OUTPUT, 'node'), script, { mode: 0o755 });
 }
@@ -111,7 +87,7 @@ exec '${process.execPath}' ${flags.join(' ')} "$@"
 const keepModulePaths = {
   name: 'keep-module-paths',
   setup(bundler) {
-    bundler.onLoad({ filter: /node_modules.(@tapjs|@grpc|grpc-).*\.m?js$/ }, ({ path }) => ({
+    bundler.onLoad({ filter: /node_modules.(@tapjs|tcompare|@grpc|grpc-).*\.m?js$/ }, ({ path }) => ({
       contents: readFileSync(path, 'utf8')
         .replaceAll('import.meta.url', JSON.stringify(pathToFileURL(path).href))
         .replaceAll('__dirname', JSON.stringify(dirname(path))),
@@ -162,7 +138,7 @@ const loadsLuaBinary = {
 const BUNDLE_OPTIONS = {
   bundle: true,
   platform: 'node',
-  target: 'node20',
+  target: 'node26',
   format: 'esm',
   banner: { js: REQUIRE_BANNER },
   plugins: [keepModulePaths, loadWithRequire()],
@@ -248,11 +224,11 @@ export async function compile(path, output = OUTPUT, text = readFileSync(path, '
   const { code } = await transform(output === OUTPUT && LUA_LOADER.test(path) ? withLuaBinary(text) : text, {
     banner: /\.(test|check|soak)\.ts$/.test(path) ? `import ${JSON.stringify(setup)};` : '',
     loader: 'ts',
-    target: 'node20',
+    target: 'node26',
     sourcemap: 'inline',
     sourcesContent: false,
     sourcefile: resolve(path),
-    tsconfigRaw: { compilerOptions: { target: 'es2022', verbatimModuleSyntax: true } },
+    tsconfigRaw: { compilerOptions: { target: 'es2024', verbatimModuleSyntax: true } },
     // Fixtures are not copied, so a compiled file looks for them next to its source.
     define: { 'import.meta.url': JSON.stringify(pathToFileURL(path).href) },
   });

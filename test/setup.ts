@@ -2,11 +2,11 @@
 import root from 'tap';
 import './support/array-lengths.js';
 import './support/keep-alive.js';
-import { loadUws } from '../src/listeners/uws.js';
+import { disableUws } from '../src/listeners/uws.js';
 import { deleteDirectoriesLast } from './support/directories.js';
 
-// Selects the fallback engine in this process, as if no release of uWebSockets.js had a binary.
-if (process.env.TEST_ENGINE === 'ws') loadUws([]);
+// Selects the fallback engine in this process, as if uWebSockets.js had no binary for this system.
+if (process.env.TEST_ENGINE === 'ws') disableUws();
 
 deleteDirectoriesLast(root);
 // Nested tests inherit this hook.

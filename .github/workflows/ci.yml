@@ -14,18 +14,14 @@ concurrency:
 
 jobs:
   fast:
-    name: lint, types and fast tests on Node.js ${{ matrix.node }}
+    name: lint, types and fast tests
     runs-on: ubuntu-24.04
     timeout-minutes: 15
-    strategy:
-      fail-fast: false
-      matrix:
-        node: [20, 22, 24]
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-node@v7
         with:
-          node-version: ${{ matrix.node }}
+          node-version-file: .nvmrc
           cache: npm
       - run: npm ci --no-audit --no-fund
       - run: npm run lint
@@ -80,14 +76,14 @@ jobs:
     # .ci/run installs Debian packages that Ubuntu lacks, such as chromium-headless-shell. This image is Debian 12 with git
     # and with a Python in which pip may install packages.
     container:
-      image: python:3.11-bookworm
+      image: python:3.15-bookworm
       # The tests create network and mount namespaces, kill processes that an init process must reap, and listen on ::1.
       options: --privileged --init --sysctl net.ipv6.conf.all.disable_ipv6=0
     timeout-minutes: 40
     strategy:
       fail-fast: false
       matrix:
-        suite: [smoke, image, main, fallback, slow, external, install]
+        suite: [image, main, fallback, slow, external, install]
     steps:
       - uses: actions/checkout@v7
         with:
@@ -103,4 +99,8 @@ jobs:
           go-version: stable
           cache: false
       - uses: mamba-org/setup-micromamba@v3
+      - name: Install the JDK and Maven
+        run: |
+          micromamba create -y -q -p /opt/java -c conda-forge openjdk=25 maven
+          echo /opt/java/bin >> "$GITHUB_PATH"
       - run: .ci/run ${{ matrix.suite }}

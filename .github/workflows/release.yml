@@ -54,7 +54,7 @@ jobs:
       - run: sha256sum --check SHA256SUMS
       - uses: actions/setup-node@v7
         with:
-          node-version: 24 # Trusted publishing needs npm 11.5.1 or later, and Node.js 22 includes npm 10.
+          node-version: 26
           package-manager-cache: false
       - run: npm publish "./${{ matrix.package }}-${GITHUB_REF_NAME#v}.tgz"
 

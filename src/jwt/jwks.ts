@@ -23,7 +23,7 @@ const MAX_REDIRECTS = 5;
 const MAX_RESPONSE_BYTES = 1024 * 1024;
 
 const undici = lazyPackage<typeof Undici>('undici');
-const directAgent = lazy(() => new (undici().Agent)({ connect: { lookup: hostResolver.lookup } }));
+const directAgent = lazy(() => new (undici().Agent)({ allowH2: false, connect: { lookup: hostResolver.lookup } }));
 
 /** The key for a token could not be fetched, so the token is neither valid nor invalid. */
 export class KeysUnavailable extends Error {

@@ -3,7 +3,7 @@
  * type's own algorithms for a public key. This prevents algorithm confusion, in which an attacker signs a token by
  * using the public key as an HMAC secret.
  */
-import { createPublicKey, createSecretKey, type JsonWebKey, type KeyObject } from 'node:crypto';
+import { createPublicKey, createSecretKey, type KeyObject, type webcrypto } from 'node:crypto';
 import type { JWTVerifyGetKey } from 'jose';
 import { parseJsonOrNull } from '../core/util/json.js';
 
@@ -118,7 +118,7 @@ function parseJwk(trimmed: string, text: Buffer): VerificationKey | Rejected {
     if (typeof jwk.k !== 'string' || jwk.k === '') return new Rejected('the JSON Web Key has no "k"');
     return { key: createSecretKey(Buffer.from(jwk.k, 'base64url')), algorithms: HMAC };
   }
-  const key = publicKey({ key: jwk as JsonWebKey, format: 'jwk' });
+  const key = publicKey({ key: jwk as webcrypto.JsonWebKey, format: 'jwk' });
   return key === null ? new Rejected('the JSON Web Key is not a public key') : withAlgorithms(key);
 }
 

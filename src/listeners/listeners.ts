@@ -223,7 +223,7 @@ export class Listeners {
     for (const { connections } of this.groups()) yield* connections.values();
   }
 
-  /** Finds the clients that own the kernel's send queues. uWebSockets.js 20.51 reports no ports, so its clients are not found. */
+  /** Finds the clients that own the kernel's send queues. */
   backlogsIn(queues: SendQueues): KernelBacklogs {
     const backlogs = new Map<BufferedConnection, number>();
     for (const server of this.servers) {

@@ -1,24 +1,18 @@
-/**
- * Loads a uWebSockets.js release that runs on this machine. No single release covers all supported systems: 20.69
- * supports Node.js 22, 24 and 26 with glibc 2.38, and 20.51 supports Node.js 18, 20, 22 and 23 with glibc 2.27.
- */
+/** Loads uWebSockets.js, whose prebuilt binaries do not run on every system. */
 
 import type * as Library from 'uWebSockets.js';
 import { createRequire } from 'node:module';
 import { MeshError } from '../errors.js';
 import { raiseProcessVariable, threadEnvironment } from '../runtime/environment.js';
 
-/** Dependency names in package.json, newest first. */
-const RELEASES = ['uWebSockets.js', 'uWebSockets.js-20.51'];
-
 export const HOW_TO_GET_UWS =
-  'install lumesh again with Node.js 22, 24 or 26 (on Linux, 22 needs glibc 2.27, and later versions need glibc 2.38)';
+  'install lumesh again with Node.js 26 (on Linux, the library needs glibc 2.38, as in Debian 13, Ubuntu 24.04 and the Docker image)';
 
 export interface LoadResult {
-  /** Null if no release has a binary for this system. */
+  /** Null if the library is disabled, or has no binary for this system. */
   readonly library: typeof Library | null;
-  /** The error of each release that was skipped. */
-  readonly failures: readonly string[];
+  /** The error with which the library failed to load. */
+  readonly failure?: string;
 }
 
 const load = createRequire(import.meta.url);
@@ -52,28 +46,25 @@ export async function raiseHeaderLimitFromThread(headBytes: number): Promise<voi
 }
 
 /** Loads the library on first use, so that commands without listeners do not need it. Later calls have the same result. */
-export function loadUws(releases: readonly string[] = RELEASES): LoadResult {
-  loaded ??= loadFirst(releases);
+export function loadUws(): LoadResult {
+  try {
+    loaded ??= { library: load('uWebSockets.js') as typeof Library };
+  } catch (error) {
+    // Usually the library has no binary for this Node.js or glibc version.
+    loaded = { library: null, failure: (error as Error).message.replace(/\s+/g, ' ').slice(0, 400) };
+  }
   return loaded;
+}
+
+/** Prevents this thread from loading the library. Returns false if it has been loaded already. */
+export function disableUws(): boolean {
+  loaded ??= { library: null };
+  return loaded.library === null;
 }
 
 /** Returns the library. Throws a MeshError on unsupported systems. */
 export function uws(): typeof Library {
-  const { library, failures } = loadUws();
+  const { library, failure = 'it is disabled' } = loadUws();
   if (library !== null) return library;
-  throw new MeshError('invalid_argument', [`cannot load uWebSockets.js; ${HOW_TO_GET_UWS}`, ...failures].join('\n'));
-}
-
-/** Returns the first package that loads. */
-export function loadFirst(releases: readonly string[]): LoadResult {
-  const failures: string[] = [];
-  for (const release of releases) {
-    try {
-      return { library: load(release) as typeof Library, failures };
-    } catch (error) {
-      // Usually this release has no binary for this Node.js or glibc version. Try the next one.
-      failures.push(`${release}: ${(error as Error).message.replace(/\s+/g, ' ').slice(0, 400)}`);
-    }
-  }
-  return { library: null, failures };
+  throw new MeshError('invalid_argument', `cannot load uWebSockets.js; ${HOW_TO_GET_UWS}\n${failure}`);
 }

@@ -158,9 +158,7 @@ export const hostResolver = new HostResolver();
 const keyOf = (name: string, hints: number): string => `${hints} ${name.toLowerCase()}`;
 
 function newLookup(name: string, hints: number): Lookup {
-  let resolve!: Lookup['resolve'];
-  let reject!: Lookup['reject'];
-  const result = new Promise<LookupAddress[]>((...settle) => ([resolve, reject] = settle));
+  const { promise: result, resolve, reject } = Promise.withResolvers<LookupAddress[]>();
   return { name, hints, result, resolve, reject, requestedAt: 0 };
 }
 

@@ -90,17 +90,6 @@ export async function openServer(
   return (server.address() as AddressInfo).port;
 }
 
-/** Returns the options with which node:net shares a port. Throws a MeshError that names `listeners` if it cannot. */
-export function sharedPortOptions(bind: string, port: number, listeners: string): ListenOptions {
-  const [major, minor] = process.versions.node.split('.').map(Number);
-  // `reusePort` is missing from the installed Node.js type definitions.
-  if (major > 22 || (major === 22 && minor >= 12)) return { reusePort: true } as ListenOptions;
-  throw new MeshError(
-    'invalid_argument',
-    `cannot share port ${port} on ${bind} between processes: ${listeners} with --workers need Node.js 22.12 or later, found ${process.versions.node}`,
-  );
-}
-
 /** Returns a port that is currently free. Another process can still take it. */
 async function freePort(bind: string): Promise<number> {
   const probe = await probePort(bind, 0);

@@ -10,7 +10,7 @@ import { recordDrop } from '../core/monitoring/drop-reasons.js';
 import type { Log, Meter } from '../core/ports.js';
 import { MeshError } from '../errors.js';
 import { healthResponse } from '../listeners/http/health.js';
-import { openServer, settingError, sharedPortOptions } from '../net/listen.js';
+import { openServer, settingError } from '../net/listen.js';
 import { awaitProxyHeader } from '../net/proxy-protocol.js';
 
 /** A further connection replaces the oldest one, so that idle connections cannot keep a health check out. */
@@ -95,8 +95,7 @@ async function listen(bind: string, port: number, accept: (socket: Socket) => vo
   exclusive.close();
   const servers = Array.from({ length: LISTENING_SOCKETS }, () => createServer(accept));
   try {
-    const options = sharedPortOptions(bind, port, 'health checks');
-    for (const server of servers) await openServer(server, address, port, options);
+    for (const server of servers) await openServer(server, address, port, { reusePort: true });
     return servers;
   } catch (error) {
     for (const server of servers) server.close();

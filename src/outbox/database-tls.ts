@@ -126,10 +126,10 @@ export function tlsOptions({ mode, rootCert, cert, key }: TlsSettings): Connecti
   return { ...options, rejectUnauthorized: false };
 }
 
-/** Returns undefined, which selects the authorities of Node.js, before Node.js 22.15 and on a system that has none. */
+/** Returns undefined, which selects the authorities of Node.js, on a system that has none. */
 function systemAuthorities(): string[] | undefined {
-  const certificates = (tls as { getCACertificates?(type: string): string[] }).getCACertificates?.('system');
-  return certificates?.length ? certificates : undefined;
+  const certificates = tls.getCACertificates('system');
+  return certificates.length > 0 ? certificates : undefined;
 }
 
 export const serverHasNoTls = ({ message }: Error): boolean => message.includes('does not support SSL');

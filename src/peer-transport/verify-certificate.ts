@@ -1,6 +1,6 @@
 /** Verifies a cluster certificate with a TLS handshake in memory, so that the checks are exactly those of a peer. */
 import { once } from 'node:events';
-import { Duplex } from 'node:stream';
+import { duplexPair } from 'node:stream';
 import { connect, createServer, type SecureContextOptions, type TLSSocket } from 'node:tls';
 import { messageOf } from '../errors.js';
 
@@ -17,25 +17,9 @@ const CAUSES: Readonly<Record<string, string>> = {
   SELF_SIGNED_CERT_IN_CHAIN: UNKNOWN_ISSUER,
 };
 
-/** Returns two connected streams. Node.js 22 has `duplexPair` only from 22.6 on. */
-function connectedStreams(): Duplex[] {
-  const sides: Duplex[] = [1, 0].map(
-    (other) =>
-      new Duplex({
-        read: () => undefined,
-        write: (chunk, _encoding, done) =>
-          process.nextTick(() => {
-            sides[other].push(chunk);
-            done();
-          }),
-      }),
-  );
-  return sides;
-}
-
 /** Returns the reason why a node that trusts `pem.ca` would refuse the certificate, or null if it would accept it. */
 export async function refusalByPeers(pem: SecureContextOptions): Promise<string | null> {
-  const [dialing, listening] = connectedStreams();
+  const [dialing, listening] = duplexPair();
   // Both sides complete the handshake and then report their result, which an alert would not explain.
   const options = { ...pem, rejectUnauthorized: false };
   const server = createServer({ ...options, requestCert: true });

@@ -2,7 +2,7 @@
 import type { Readable } from 'node:stream';
 
 /**
- * Calls `onLine` for each line of a UTF-8 stream, without its LF or CRLF. Since Node.js 24, `readline` also ends a line at U+2028
+ * Calls `onLine` for each line of a UTF-8 stream, without its LF or CRLF. `readline` also ends a line at U+2028
  * and U+2029, which JSON allows inside a string.
  */
 export function forEachLine(input: Readable, onLine: (line: string) => void): Readable {

@@ -1,6 +1,6 @@
 /** The differences between Linux, macOS and Windows. Other code asks for a capability here, and not for the system's name. */
 import type { ChildProcess } from 'node:child_process';
-import { existsSync, fsync } from 'node:fs';
+import { fsync } from 'node:fs';
 import { type FileHandle, open, stat } from 'node:fs/promises';
 import { promisify } from 'node:util';
 
@@ -52,9 +52,5 @@ export function stopGracefully(node: ChildProcess): void {
   else if (node.connected) node.disconnect();
 }
 
-/**
- * Returns true if `realloc` never moves a block that shrinks. That holds for glibc, which the Linux binaries of
- * uWebSockets.js require, unless a preloaded library may have replaced its allocator.
- */
-export const shrinksMemoryInPlace = (): boolean =>
-  isLinux && !process.env.LD_PRELOAD && !existsSync('/etc/ld.so.preload');
+/** Windows cannot replace the program of a process. */
+export const hasExecve = !isWindows;

@@ -9,7 +9,7 @@ RUN ln -s /run/secrets secrets
 COPY --chown=1000 lumesh.yaml ./
 USER 1000:1000
 
-FROM node:24-trixie-slim AS packages
+FROM node:26-trixie-slim AS packages
 WORKDIR /srv/app
 COPY . .
 # npm rejects a lockfile whose links lead above the root directory, as the link to a clone of lumesh can.
@@ -23,7 +23,7 @@ RUN if [ -f package.json ]; then \
     npm pkg delete dependencies.lumesh devDependencies && npm install --omit=dev --no-audit --no-fund && npm ls --omit=dev; \
   fi && rm -rf .npmrc deploy lua lumesh.yaml
 
-FROM node:24-trixie-slim AS backend
+FROM node:26-trixie-slim AS backend
 WORKDIR /srv/app
 ENV NODE_ENV=production
 RUN ln -s /run/secrets secrets

@@ -5,7 +5,6 @@ import t, { type Test } from 'tap';
 import { SERVER_METHODS } from '../../src/adapters/centrifuge/server-api/methods.js';
 import { SNAPSHOT_READ } from '../../src/api/methods/snapshots.js';
 import { METHODS } from '../../src/api/methods/table.js';
-import { deferred } from '../support/deferred.js';
 import { until } from '../support/until.js';
 import { live, raw } from './live.js';
 
@@ -128,7 +127,7 @@ t.test('Audit log: omits secrets and free text, and bounds the target', async (t
 
 t.test('Audit log: has the line of a call that ends after its caller has disconnected', async (t) => {
   const { mesh, socket, take } = await start(t);
-  const started = deferred();
+  const started = Promise.withResolvers();
   mesh.admin['storage.forget'] = (_params, done, _fail, context) => started.resolve({ done, context });
   const client = await socket(as('ops'), '/ws/v2');
   client.send({ jsonrpc: '2.0', id: 1, method: 'storage.forget', params: { node: 'node-2' } });

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import t from 'tap';
 import { MAIN } from '../support/program.js';
 
-/** Simulates a container of 256 MiB, and a version of Node.js whose `execve` has no default environment. */
+/** Simulates a container of 256 MiB, and prints the arguments of the restart. */
 const PRELOAD = `
   process.constrainedMemory = () => 256 * 1024 * 1024;
   process.execve = (file, args, env = {}) => {
@@ -40,7 +40,7 @@ t.test('Heap limit: a young generation that could overflow a small heap is limit
   const [small, limited] = ['--max-old-space-size=160', '--max-semi-space-size=8'];
   t.strictSame(addedOptions({ NODE_OPTIONS: small }), [limited]);
   t.strictSame(addedOptions({ containerMib: 1280, workers: 4 }), [small, limited]);
-  t.strictSame(addedOptions({ NODE_OPTIONS: small, semiSpace: 16 }), [], 'the default of Node.js 22 fits');
+  t.strictSame(addedOptions({ NODE_OPTIONS: small, semiSpace: 16 }), [], 'a small default fits');
   t.strictSame(addedOptions({ NODE_OPTIONS: `${small} --max-semi-space-size=64` }), [], "the user's choice is kept");
   t.strictSame(addedOptions({ NODE_OPTIONS: '--max-old-space-size=512' }), []);
   t.strictSame(addedOptions({}), []);

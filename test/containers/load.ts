@@ -8,7 +8,7 @@ import type { Commands } from './load-program.js';
 import type { Project } from './project.js';
 
 interface LoadOptions {
-  /** An image with Node.js 22 or later. */
+  /** An image with Node.js. */
   readonly image: string;
   readonly password: string;
   readonly tokenSecret: string;

@@ -120,7 +120,7 @@ const YARN = join(root, 'node_modules/.cache/runtimes/node_modules/.bin/yarn');
 t.test("Install: storage works under Yarn's Plug'n'Play", { skip: missing(YARN, '--version') }, async (t) => {
   const project = temporaryDirectory(t);
   // Yarn resolves the uWebSockets.js binaries of all systems, which a registry mirror may lack. This node has no client listener.
-  const resolutions = { 'uWebSockets.js': 'link:./none', 'uWebSockets.js-20.51': 'link:./none' };
+  const resolutions = { 'uWebSockets.js': 'link:./none' };
   writeFileSync(join(project, 'package.json'), JSON.stringify({ type: 'module', resolutions }));
   const durable =
     "servers: [], storage: { directory: 'data', bootstrap: 1 }, history: [{ channels: ['news'], durable: true, size: 100, ttlSeconds: 300 }]";

@@ -4,17 +4,9 @@ import { type AddressInfo, createServer } from 'node:net';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import t from 'tap';
-import { loadFirst, uws } from '../../src/listeners/uws.js';
 import { ALONE } from '../cli/running.js';
 import { Client } from '../node/cluster.js';
-import { NEEDS_UWS } from '../support/engine.js';
 import { MAIN, NODE } from '../support/program.js';
-
-t.test('uws: skips a release that has no binary for this machine', NEEDS_UWS, async (t) => {
-  const { library, failures } = loadFirst(['uWebSockets.js-of-the-future', 'uWebSockets.js', 'uWebSockets.js-20.51']);
-  t.equal(library, uws());
-  t.match(failures[0], /^uWebSockets\.js-of-the-future: Cannot find/);
-});
 
 t.test('uws: without the library, a node with compression exits before it contacts the cluster', async (t) => {
   const seed = createServer((socket) => {

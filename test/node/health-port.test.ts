@@ -10,8 +10,7 @@ import { joiningNode, loadSettings, startNode } from './cluster.js';
 import { fillPort } from './full-port.js';
 
 const REQUEST = 'GET /readyz HTTP/1.1\r\nHost: node\r\n\r\n';
-const canSharePorts =
-  process.platform === 'linux' && process.versions.node.localeCompare('22.12', 'en', { numeric: true }) > 0;
+const canSharePorts = process.platform === 'linux';
 
 /** Returns the status and body of the response. The node must close the connection. */
 async function send(port: number, request: string): Promise<string> {
@@ -50,7 +49,7 @@ t.test('Health port: reports a node that is ready and then drains', async (t) =>
       t.match(await send(healthPort, request), expected, JSON.stringify(request.slice(0, 30)));
   });
 
-  const skip = !canSharePorts && 'sharing a port needs Linux and Node.js 22.12';
+  const skip = !canSharePorts && 'sharing a port needs Linux';
   await t.test('accepts several checks in one event-loop iteration', { skip }, async (t) => {
     const checks = 60;
     const responses = [];

@@ -7,7 +7,6 @@ import type { Database } from '../../src/storage/files/database.js';
 import type { LevelStore } from '../../src/storage/level-store.js';
 import { download } from '../../src/storage/offline/cluster-backup/download.js';
 import { FIRST_KEY, LAST_KEY } from '../../src/storage/records/keys.js';
-import { deferred } from '../support/deferred.js';
 import { temporaryDirectory } from '../support/directories.js';
 import { until } from '../support/until.js';
 import { Model } from './model.js';
@@ -110,7 +109,7 @@ for (const [size, settings] of [
     await maintain(store);
     t.ok(holdsText(directory, 'first secret'), 'the erasure is not due');
 
-    const [began, allowed] = [deferred(), deferred()];
+    const [began, allowed] = [Promise.withResolvers(), Promise.withResolvers()];
     const compact = database.compact.bind(database);
     database.compact = (from, to) => {
       began.resolve();

@@ -4,7 +4,6 @@ import { diskWaits } from '../../src/runtime/disk-waits.js';
 import { openDatabase } from '../../src/storage/files/database.js';
 import { FlushGuard } from '../../src/storage/files/flush-guard.js';
 import { FIRST_KEY, LAST_KEY } from '../../src/storage/records/keys.js';
-import { deferred } from '../support/deferred.js';
 import { temporaryDirectory } from '../support/directories.js';
 import { until } from '../support/until.js';
 import { list, Model, read } from './model.js';
@@ -47,7 +46,7 @@ t.test('Database: a snapshot cannot be used after its function has returned', as
 
 /** Makes the pages of all scans wait until `release` is called, as on a slow disk. `started` resolves at the first one. */
 function holdPages(database) {
-  const [started, released] = [deferred(), deferred()];
+  const [started, released] = [Promise.withResolvers(), Promise.withResolvers()];
   const iterator = database.iterator.bind(database);
   database.iterator = (options) => {
     const held = iterator(options);
@@ -111,7 +110,7 @@ t.test('LevelStore: a message that is removed during a backup is erased after it
 
 /** Makes the next lookup keep its snapshot until `release` is called, as on a slow disk. */
 function startSlowLookup(database) {
-  const released = deferred();
+  const released = Promise.withResolvers();
   const snapshot = database.snapshot();
   database.getMany = () => released.promise.then(() => snapshot.close());
   void database.lookUp([FIRST_KEY]);
@@ -138,7 +137,7 @@ t.test('Database: a compaction waits for a lookup that began before the last wri
 t.test('Database: a write waits for the flush of a compaction, but not for the rest of it', async (t) => {
   const database = await newDatabase(t);
   if (database.patch === 'current') return t.equal(database.guard, null, 'the patched build does not wait');
-  const [mayStart, mayEnd] = [deferred(), deferred()];
+  const [mayStart, mayEnd] = [Promise.withResolvers(), Promise.withResolvers()];
   const compactRange = database.compactRange.bind(database);
   database.compactRange = async (from, to) => {
     await mayStart.promise;
@@ -182,13 +181,13 @@ t.test(
   'FlushGuard: a lookup counts as earlier if it began during a write, and not if it began afterward',
   async (t) => {
     const guard = new FlushGuard(() => true);
-    const [write, during, events] = [deferred(), deferred(), []];
+    const [write, during, events] = [Promise.withResolvers(), Promise.withResolvers(), []];
     const writing = guard.write(() => write.promise);
     guard.noteLookup(during.promise);
     write.resolve();
     await writing;
     guard.noteLookup(new Promise(() => {}));
-    const flush = deferred();
+    const flush = Promise.withResolvers();
     void guard.flush(() => events.push('flush') && flush.promise);
     const failing = guard.write(async () => events.push('write') && Promise.reject(new Error('failed')));
     await turn();

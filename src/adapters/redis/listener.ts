@@ -166,7 +166,7 @@ export class RedisListener {
     client.lastInputAt = this.deps.clock.now();
     this.clients.set(client.id, client);
     this.context.totals.connections++;
-    socket.on('data', (bytes) => client.received(bytes, this.deps.clock.now()));
+    socket.on('data', (bytes: Buffer) => client.received(bytes, this.deps.clock.now()));
     // A 'close' event follows.
     socket.on('error', () => undefined);
     socket.on('end', () => client.endInput());

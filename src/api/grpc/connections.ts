@@ -10,23 +10,17 @@ import { ReceiveWindows, type WindowState } from './receive-windows.js';
 
 export const MAX_CALLS_PER_CONNECTION = 1000;
 
-const [NODE_MAJOR, NODE_MINOR] = process.versions.node.split('.').map(Number);
-
 /**
  * The number of calls that one connection may cancel. nghttp2 has a separate limit, at which it fails all calls of the
- * connection without telling the application, so this limit must be reached first. Before Node.js 22.10, the limit of
- * nghttp2 is fixed at a burst of 1,000 and 33 per second.
+ * connection without telling the application, so this limit must be reached first.
  */
-export const RESET_LIMIT =
-  NODE_MAJOR > 22 || (NODE_MAJOR === 22 && NODE_MINOR >= 10)
-    ? { burst: 10_000, perSecond: 1000 }
-    : { burst: 900, perSecond: 33 };
+export const RESET_LIMIT = { burst: 10_000, perSecond: 1000 };
 
 /** Raises the limits at which Node.js fails a whole connection above `RESET_LIMIT`. */
 export const HTTP2_LIMITS = {
   streamResetBurst: 2 * RESET_LIMIT.burst,
   streamResetRate: 2 * RESET_LIMIT.perSecond,
-  // Node.js 24 counts a canceled call as open until it has parsed the whole read, and rejects the calls over the limit. After
+  // Node.js counts a canceled call as open until it has parsed the whole read, and rejects the calls over the limit. After
   // a pause, one read can hold thousands of expired calls.
   maxSessionRejectedStreams: 2 * RESET_LIMIT.burst,
 };

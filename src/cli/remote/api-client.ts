@@ -141,7 +141,7 @@ const dispatchers = new WeakMap<TrustOptions, Dispatcher>();
 /** Returns a dispatcher with custom TLS options, or undefined to use the default. */
 export function dispatcherFor(options: TrustOptions): Dispatcher | undefined {
   if (!options.insecure && options.cacert === undefined) return undefined;
-  if (!dispatchers.has(options)) dispatchers.set(options, new Agent({ connect: tlsOptions(options) }));
+  if (!dispatchers.has(options)) dispatchers.set(options, new Agent({ allowH2: false, connect: tlsOptions(options) }));
   return dispatchers.get(options);
 }
 

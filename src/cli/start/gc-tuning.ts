@@ -6,9 +6,7 @@ import { setV8Flag } from './v8-flags.js';
  * process. One collection releases nearly as much.
  */
 export function limitIdleGc(): void {
-  // The flag was renamed in V8 12 (Node.js 22).
-  const old = Number.parseInt(process.versions.v8, 10) < 12;
-  setV8Flag(old ? '--memory-reducer-single-gc' : '--memory-reducer-gc-count=1');
+  setV8Flag('--memory-reducer-gc-count=1');
 }
 
 /**

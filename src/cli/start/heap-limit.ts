@@ -2,8 +2,9 @@
  * Fits V8's heap limit to the container. With a limit that is too high, V8 postpones garbage collection until the
  * kernel kills the process. The limit can be set only when Node.js starts.
  */
-import { execve } from '../../runtime/execve.js';
+
 import { isYoungGenerationTooLarge, raisedHeapMib, reducedHeapMib } from '../../runtime/memory.js';
+import { hasExecve } from '../../runtime/platform.js';
 
 /** The Docker image and the systemd unit use the same value. */
 export const SMALL_YOUNG_GENERATION = '--max-semi-space-size=8';
@@ -23,5 +24,5 @@ export function restartWithFittingHeap(): void {
   const usesDescriptors = process.connected || process.argv.some((argument) => /\/fd\/\d+$/.test(argument));
   const options = nodeOptionsFor(1);
   if (usesDescriptors || options.length === process.execArgv.length) return;
-  execve?.(process.execPath, [process.argv0, ...options, ...process.argv.slice(1)], process.env);
+  if (hasExecve) process.execve!(process.execPath, [process.argv0, ...options, ...process.argv.slice(1)], process.env);
 }

@@ -7,5 +7,5 @@ export function releaseParentChannel(): void {
   process.off('disconnect', requestShutdown);
   // A worker of node:cluster exits with code 0 as soon as its channel closes, which would hide a failure.
   if (cluster.isWorker) process.channel?.unref();
-  else if (process.connected) process.disconnect();
+  else if (process.connected) process.disconnect!();
 }

@@ -15,7 +15,7 @@ import { SupervisedNode } from '../supervisor/worker-ipc.js';
 import { exitSoon } from './force-exit.js';
 import { allowYoungGenerationGrowth, disablePretenuring, limitHeapGrowth } from './gc-tuning.js';
 import { restartWithFittingHeap, SMALL_YOUNG_GENERATION } from './heap-limit.js';
-import { limitRecompilation, optimizeEarlier } from './jit-tuning.js';
+import { limitRecompilation } from './jit-tuning.js';
 import { releaseParentChannel } from './parent-channel.js';
 import { maintainAliveFile, maintainReadyFile } from './ready-file.js';
 import { onHangup, onSignals, requestShutdown } from './signals.js';
@@ -77,7 +77,6 @@ export async function start(options: StartOptions): Promise<void> {
         `V8's young generation is held at its initial size to protect this small heap, so garbage collection runs more often; start Node.js with ${SMALL_YOUNG_GENERATION}`,
       );
     else allowYoungGenerationGrowth();
-    optimizeEarlier();
     if (loaded.config.storage.directory !== '') {
       limitHeapGrowth();
       whenManyChannels(node, limitRecompilation);

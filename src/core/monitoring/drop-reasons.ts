@@ -109,7 +109,7 @@ export const DROPS: Readonly<Record<string, Drop>> = {
   },
   grpc_resets: {
     what: 'A gRPC connection accepts no more calls because its client canceled calls too fast. Its open calls continue, and the client reconnects.',
-    cure: 'Cancel fewer calls, or use more connections. The limit is 30 times higher on Node.js 22.10 and later.',
+    cure: 'Cancel fewer calls, or use more connections.',
   },
   grpc_streams: {
     what: 'A gRPC connection has 1,000 streaming or waiting calls, which is the limit, so its client delays all further calls.',

@@ -1,8 +1,8 @@
-/** Selects the engine of this process: uWebSockets.js if one of its binaries loads, and otherwise ws. */
+/** Selects the engine of this process: uWebSockets.js if its binary loads, and otherwise ws. */
 import type { ServerConfig } from '../../config/schema.js';
 import type { Log } from '../../core/ports.js';
 import { MeshError } from '../../errors.js';
-import { HOW_TO_GET_UWS, loadUws } from '../uws.js';
+import { disableUws, HOW_TO_GET_UWS, loadUws } from '../uws.js';
 import type { Engine } from './types.js';
 import { UWS_ENGINE } from './uws/server.js';
 import { WS_ENGINE } from './ws/server.js';
@@ -13,7 +13,7 @@ let isWsRequested = false;
 
 /** Selects ws for every node of this thread. Throws a MeshError if an earlier node has selected uWebSockets.js. */
 export function requestWsEngine(): void {
-  if (loadUws([]).library !== null)
+  if (!disableUws())
     throw new MeshError(
       'invalid_argument',
       "engine cannot be 'ws', because an earlier node of this thread has loaded uWebSockets.js; pass the option to the first node too",
@@ -27,7 +27,7 @@ export function checkEngine(servers: readonly ServerConfig[], log: Log): void {
   const [cause, remedy] = isWsRequested
     ? ["createNode was called with engine: 'ws'", 'omit that option']
     : [`uWebSockets.js does not load on Node.js ${process.versions.node} on this system`, HOW_TO_GET_UWS];
-  for (const reason of loadUws().failures) log.debug(cause, { reason });
+  if (!isWsRequested) log.debug(cause, { reason: loadUws().failure });
   // ws keeps a zlib stream for each connection and inflates in the background, outside the limits on input and memory.
   const compressed = servers.findIndex(({ compression }) => compression);
   if (compressed >= 0)

@@ -4,7 +4,7 @@ import type { ServerConfig } from '../../config/schema.js';
 import { recordDrop } from '../../core/monitoring/drop-reasons.js';
 import type { Cancel } from '../../core/ports.js';
 import { type Endpoint, endpointText, remoteEndpoint } from '../../net/address.js';
-import { KEEP_ALIVE_MS, openServer, sharedPortOptions } from '../../net/listen.js';
+import { KEEP_ALIVE_MS, openServer } from '../../net/listen.js';
 import { awaitProxyHeader } from '../../net/proxy-protocol.js';
 import { type PortCertificate, readCertificate, wrapTls } from '../../net/tls.js';
 import { isOutOfDescriptors } from '../../runtime/file-descriptors.js';
@@ -63,8 +63,7 @@ export class TcpListener {
   async open(): Promise<void> {
     const { bind } = this.config;
     const { share, log } = this.options;
-    const shared = share ? sharedPortOptions(bind, this.port, 'TCP listeners') : {};
-    this.port = await openServer(this.server, bind, this.port, shared);
+    this.port = await openServer(this.server, bind, this.port, { reusePort: share });
     this.server.on('error', (error) => log.error('TCP listener failed', { port: this.port, error }));
   }
 
@@ -147,9 +146,9 @@ export class TcpListener {
     connection.reportConnect();
     this.shared.script.connected(connection);
     // Reading a PROXY header pauses the socket. Data events start in a later tick.
-    socket.once('data', (firstBytes) => {
+    socket.once('data', (firstBytes: Buffer) => {
       if (this.refusesClient(socket, connection.remoteAddress, firstBytes)) return;
-      socket.on('data', (chunk) => connection.received(chunk));
+      socket.on('data', (chunk: Buffer) => connection.received(chunk));
       connection.received(firstBytes);
     });
     socket.resume();

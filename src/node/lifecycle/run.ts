@@ -49,10 +49,7 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
   const webhooks = new WebhookConsumers(config, components.adapterContext);
   const witness = new WitnessService(components, options.siblings);
 
-  let resolveClosed: (() => void) | undefined;
-  const closed = new Promise<void>((resolve) => {
-    resolveClosed = resolve;
-  });
+  const { promise: closed, resolve: resolveClosed } = Promise.withResolvers<void>();
   let rejectReady: ((error: Error) => void) | undefined;
   const closedEarly = (): Error =>
     store?.failure ?? new MeshError('not_ready', 'the node was closed before it was ready');
@@ -61,7 +58,7 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
     await leave(components, webhooks.stop());
     await cleanup.run();
     log.info('left the cluster');
-    resolveClosed?.();
+    resolveClosed();
     rejectReady?.(closedEarly());
   };
   let closing: Promise<void> | undefined;

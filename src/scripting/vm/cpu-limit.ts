@@ -38,9 +38,9 @@ export interface CpuSampler {
   finish(ms: number): void;
 }
 
-/** Returns the CPU time of this thread, or that of the process before Node.js 22.19. */
+/** Returns the CPU time of this thread. */
 function cpuTimeMs(): number {
-  const { user, system } = (process as { threadCpuUsage?(): NodeJS.CpuUsage }).threadCpuUsage?.() ?? process.cpuUsage();
+  const { user, system } = process.threadCpuUsage();
   return (user + system) / 1000;
 }
 

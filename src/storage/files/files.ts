@@ -1,5 +1,5 @@
 /** File operations that survive a power loss, and small text files with a checksum. */
-import { type StatsFs, unlinkSync } from 'node:fs';
+import { unlinkSync } from 'node:fs';
 import {
   type FileHandle,
   mkdir,
@@ -44,9 +44,9 @@ export async function sizeOfFiles(directory: string, limit = Number.POSITIVE_INF
 
 /** Returns the free bytes of a directory's file system, or null if it reports no size, as some network file systems do. */
 export async function freeBytesIn(directory: string): Promise<number | null> {
-  const disk: StatsFs & { frsize?: number } = await statfs(directory);
-  // Blocks are counted in `frsize`, which older versions of Node.js lack. `bsize` is the preferred size of a transfer, and
-  // is 256 times larger on Docker Desktop's bind mounts.
+  const disk = await statfs(directory);
+  // Blocks are counted in `frsize`, which Node.js 26.0 lacks. `bsize` is the preferred size of a transfer, and is 256 times
+  // larger on Docker Desktop's bind mounts.
   return disk.blocks > 0 ? disk.bavail * (disk.frsize || disk.bsize) : null;
 }
 

@@ -95,10 +95,11 @@ t.test('HttpListener: serves a request whose connection is reset while it waits 
   const { seen, connect } = setUp(t);
   connect(`${HEADERS}a`);
   const reset = connect(`${HEADERS}b`);
+  const resumes = t.capture(reset, 'resume', reset.resume);
   // A socket emits 'error' at once, but 'close' only at the end of the iteration, after the batch may have started.
   reset._destroy = (error, done) => {
     done(error);
-    void until(() => !reset.isPaused()).then(() => reset.emit('close'));
+    void until(() => resumes.calls.length > 0).then(() => reset.emit('close'));
   };
   reset._readableState.emitClose = reset._writableState.emitClose = false;
   reset.destroy(new Error('read ECONNRESET'));

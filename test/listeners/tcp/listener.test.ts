@@ -233,14 +233,15 @@ t.test('TcpListener: names the port in the error if it is in use', async (t) => 
   });
 });
 
-t.test('TcpListener: shares a port if Node.js supports it, and otherwise names the required version', async (t) => {
+t.test('TcpListener: shares a port with another listener', async (t) => {
   if (!balancesSharedPorts) return t.pass('shares a port', { skip: '--workers needs Linux' });
   const one = setup(true);
   t.teardown(() => one.listeners.close());
-  const [major, minor] = process.versions.node.split('.').map(Number);
-  const opened = one.listeners.listenSocket(SOCKET, new EchoScript());
-  if (major > 22 || (major === 22 && minor >= 12)) await t.resolves(opened);
-  else await t.rejects(opened, { message: /TCP listeners with --workers need Node\.js 22\.12/ });
+  const two = setup(true);
+  t.teardown(() => two.listeners.close());
+  const config = { ...SOCKET, port: await claimPort() };
+  await one.listeners.listenSocket(config, new EchoScript());
+  await t.resolves(two.listeners.listenSocket(config, new EchoScript()));
 });
 
 t.test('TcpListener: closes clients and rejects new ones during a drain', async (t) => {

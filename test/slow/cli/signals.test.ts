@@ -141,15 +141,11 @@ t.test('start: exits after leaving although a timer is still running', async (t)
   t.equal(await statusWith(t, 'setInterval(() => {}, 1000)'), 0);
 });
 
-t.test(
-  'start: exits after leaving although a thread is blocked, as in a DNS lookup',
-  { skip: !('execve' in process) && 'needs Node.js 22.15 or later' },
-  async (t) => {
-    const pipe = join(t.testdir(), 'pipe');
-    spawnSync('mkfifo', [pipe]);
-    t.equal(await statusWith(t, `import { open } from "node:fs"; open(${JSON.stringify(pipe)}, () => {})`), 0);
-  },
-);
+t.test('start: exits after leaving although a thread is blocked, as in a DNS lookup', async (t) => {
+  const pipe = join(t.testdir(), 'pipe');
+  spawnSync('mkfifo', [pipe]);
+  t.equal(await statusWith(t, `import { open } from "node:fs"; open(${JSON.stringify(pipe)}, () => {})`), 0);
+});
 
 for (const workers of ['1', '2']) {
   t.test(`start: LUMESH_READY_FILE exists only while the node is ready, with --workers ${workers}`, async (t) => {

@@ -11,7 +11,7 @@ const LINK_BYTES = 4;
 const PAGE_BLOCKS = 2048;
 
 interface Page {
-  readonly bytes: Uint8Array;
+  readonly bytes: Uint8Array<ArrayBuffer>;
   /**
    * For a used block, the global number of the next block in its chain. For a free block, the index of the page's next
    * free block.
@@ -134,8 +134,8 @@ export class BlockAllocator {
     if (page.used > 0 || this.availablePages.length === 1) return;
     this.pages[number] = null;
     this.pageCount--;
-    // Detaching the buffer frees it without a garbage collection. Node.js 20 does not have this method.
-    (page.bytes.buffer as { transfer?(length: number): unknown }).transfer?.(0);
+    // Detaching the buffer frees it without a garbage collection.
+    page.bytes.buffer.transfer(0);
     this.availablePages.splice(this.availablePages.indexOf(number), 1);
   }
 

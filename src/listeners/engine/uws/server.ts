@@ -17,17 +17,12 @@ import { maxIdleSeconds } from '../../idle-timeout.js';
 import { uws } from '../../uws.js';
 import type { Engine, EngineOptions, EngineServer, EngineSocket, FrameReceiver } from '../types.js';
 import { UwsPauser } from './pauser.js';
-import { UpgradeCork } from './upgrade-cork.js';
 
 /**
  * The library's maximum idle timeout, a last resort for closed clients that never read. The library cannot see kernel
  * buffers, so a shorter value could disconnect slow readers.
  */
 const NATIVE_IDLE = 960;
-
-/** Release 20.51 has no binary for Node.js 24. Either package can load its binaries, so only a response identifies it. */
-const MAY_BE_OLDER_RELEASE = Number.parseInt(process.versions.node, 10) < 24;
-const isOlderRelease = (res: HttpResponse): boolean => res.getRemotePort === undefined;
 
 /** The user data of a socket. */
 interface SocketData {
@@ -55,16 +50,13 @@ class UwsServer<Receiver extends FrameReceiver> implements EngineServer {
   private readonly handlerRefs: { handle: unknown }[] = [];
   /** The socket that is currently being upgraded. */
   private readonly upgrading: EngineSocket[] = [];
-  private readonly upgradeCork: UpgradeCork | null;
 
   constructor(private readonly options: EngineOptions<Receiver>) {
     this.app = this.createApp();
-    this.upgradeCork = MAY_BE_OLDER_RELEASE ? new UpgradeCork(this.newApp(), options.config.tls) : null;
   }
 
   async open(): Promise<number> {
     const { bind, port } = this.options.config;
-    await this.upgradeCork?.open();
     this.port = await openPort(bind, port, (free) => this.listen(free));
     if (!isMainThread) openInThread.add(this);
     return this.port;
@@ -132,9 +124,7 @@ class UwsServer<Receiver extends FrameReceiver> implements EngineServer {
     const key = req.getHeader('sec-websocket-key');
     this.options.events.handshake(res, req, app, (receiver, protocol, extensions) => {
       this.pauser.prime(res);
-      const upgrade = (): void => res.upgrade<SocketData>({ receiver }, key, protocol, extensions, context);
-      if (this.upgradeCork !== null && isOlderRelease(res)) this.upgradeCork.run(res, upgrade);
-      else res.cork(upgrade);
+      res.cork(() => res.upgrade<SocketData>({ receiver }, key, protocol, extensions, context));
       return this.upgrading.pop() ?? null;
     });
   }
@@ -172,7 +162,6 @@ class UwsServer<Receiver extends FrameReceiver> implements EngineServer {
     openInThread.delete(this);
     for (const app of [...this.replaced, this.app]) app.close();
     for (const ref of this.handlerRefs) ref.handle = null;
-    this.upgradeCork?.close();
   }
 }
 
@@ -196,15 +185,14 @@ function receiverOf(ws: WebSocket<SocketData>): FrameReceiver {
 /** Swaps the bytes of a proxied port, which the library returns in network byte order. */
 const swapped = (port: number): number => ((port & 0xff) << 8) | (port >> 8);
 
-/** The older release has no methods for ports, so they are reported as 0. */
 export const UWS_ENGINE: Engine = {
   name: 'uWebSockets.js',
   createServer: (options) => new UwsServer(options),
   peerOf(res: HttpResponse): Endpoint {
-    return { ip: ipOfBytes(new Uint8Array(res.getRemoteAddress())), port: res.getRemotePort?.() ?? 0 };
+    return { ip: ipOfBytes(new Uint8Array(res.getRemoteAddress())), port: res.getRemotePort() };
   },
   proxiedOf(res: HttpResponse): Endpoint | null {
     const address = new Uint8Array(res.getProxiedRemoteAddress());
-    return address.length === 0 ? null : { ip: ipOfBytes(address), port: swapped(res.getProxiedRemotePort?.() ?? 0) };
+    return address.length === 0 ? null : { ip: ipOfBytes(address), port: swapped(res.getProxiedRemotePort()) };
   },
 };

@@ -49,8 +49,3 @@ export function encodeHead(startLine: string, headers: readonly string[]): Buffe
   const fields = headers.map((text, i) => (i % 2 === 0 ? `${text}: ` : `${text}\r\n`));
   return Buffer.from(`${startLine}\r\n${fields.join('')}\r\n`, 'latin1');
 }
-
-export function headWithoutUpgrade({ method, url, httpVersion, rawHeaders }: IncomingMessage): Buffer {
-  const headers = rawHeaders.filter((_, i) => rawHeaders[i - (i % 2)].toLowerCase() !== 'upgrade');
-  return encodeHead(`${method} ${url} HTTP/${httpVersion}`, headers);
-}

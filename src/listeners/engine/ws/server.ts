@@ -9,7 +9,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { recordDrop } from '../../../core/monitoring/drop-reasons.js';
 import { type Endpoint, remoteEndpoint } from '../../../net/address.js';
-import { openServer, sharedPortOptions } from '../../../net/listen.js';
+import { openServer } from '../../../net/listen.js';
 import { awaitProxyHeader } from '../../../net/proxy-protocol.js';
 import { type PortCertificate, readCertificate, wrapTls } from '../../../net/tls.js';
 import type {
@@ -23,7 +23,7 @@ import type {
   SocketPauser,
 } from '../types.js';
 import { HttpConnection } from './http-connection.js';
-import { headWithoutUpgrade, isHandshake, requestOf, unsupportedRequest } from './request.js';
+import { isHandshake, requestOf, unsupportedRequest } from './request.js';
 import { type Output, socketOutput, WsResponse } from './response.js';
 import { CLOSE_TIMEOUT_MS, ClosingWebSocket, WsSocket, WsTopics } from './socket.js';
 
@@ -69,7 +69,7 @@ class WsServer<Receiver extends FrameReceiver> implements EngineServer {
     this.http = createHttpServer(settings, (request, response) => this.serve(request, response, null));
     this.http.on('upgrade', (request: IncomingMessage, stream, head) => {
       if (stream === request.socket) this.serveUpgrade(request, head);
-      // Newer versions of Node.js wrap the socket if the request has a body, which a handshake must not have.
+      // Node.js wraps the socket if the request has a body, which a handshake must not have.
       else stream.on('error', ignore).destroy();
     });
   }
@@ -77,8 +77,7 @@ class WsServer<Receiver extends FrameReceiver> implements EngineServer {
   async open(): Promise<number> {
     const { config, share, log } = this.options;
     const { bind, port } = config;
-    const shared = share ? sharedPortOptions(bind, port, 'listeners on the ws engine') : {};
-    this.port = await openServer(this.tcp, bind, port, shared);
+    this.port = await openServer(this.tcp, bind, port, { reusePort: share });
     this.tcp.on('error', (error) => log.error('WebSocket listener failed', { port: this.port, error }));
     return this.port;
   }
@@ -131,10 +130,7 @@ class WsServer<Receiver extends FrameReceiver> implements EngineServer {
     const takeOver = (): void => {
       // node:http must have finished with the socket.
       if (this.admit(request, 0) === null) return;
-      if (isHandshake(request)) return this.serve(request, socketOutput(socket.on('end', connection.close)), head);
-      // Without `shouldUpgradeCallback`, Node.js also stops parsing at an offer such as h2c, which Java's client makes.
-      socket.unshift(Buffer.concat([headWithoutUpgrade(request), head]));
-      this.parse(socket);
+      this.serve(request, socketOutput(socket.on('end', connection.close)), head);
     };
     // A TLS socket reports a completed write only at the end of the tick.
     if (connection.unsentBytes > 0) setImmediate(takeOver);

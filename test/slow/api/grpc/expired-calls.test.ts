@@ -1,15 +1,14 @@
-/** A paused node reads many expired calls at once. Only Node.js 24 then rejects new ones, so `test:smoke` includes this file. */
+/** A paused node reads many expired calls at once, which can make Node.js reject new ones. */
 import { once } from 'node:events';
 import { connect as connectHttp2 } from 'node:http2';
 import { connect } from 'node:net';
 import { Duplex } from 'node:stream';
 import t from 'tap';
-import { RESET_LIMIT } from '../../../../src/api/grpc/connections.js';
 import { closed, PUBLISH, startCall } from '../../../api/grpc/raw-calls.js';
 import { live } from '../../../api/live.js';
 import { turn } from '../../../listeners/harness.js';
 
-const EXPIRING_CALLS = Math.min(900, RESET_LIMIT.burst / 2);
+const EXPIRING_CALLS = 900;
 const HEADERS = { ':method': 'POST', ':path': PUBLISH, 'content-type': 'application/grpc' };
 
 t.test('gRPC resets: calls that expire during a pause do not close their connection', async (t) => {

@@ -7,7 +7,6 @@ import { oneShotCaller, type Publish, socketClient } from './callers.js';
 import { CAPACITY, ModelNode } from './model-node.js';
 import { replaceGlobalTime, STEP_MS, Timers } from './simulated-time.js';
 
-const skip = typeof WebSocket !== 'function' && 'a ws:// address needs Node.js 22.4 or later';
 const ROUNDS = [1, 2];
 const sum = (values: number[]): number => values.reduce((a, b) => a + b, 0);
 
@@ -63,7 +62,7 @@ for (const [multiple, aim] of [
   [2, 0.4],
   [5, 0.15],
 ])
-  t.test(`Controllers: the node keeps confirming from idle to ${multiple} times its capacity`, { skip }, async (t) => {
+  t.test(`Controllers: the node keeps confirming from idle to ${multiple} times its capacity`, async (t) => {
     const { node, run, php, sdk } = setup(t);
     for (const round of ROUNDS) {
       const shares = await run(25, [php('inbox'), multiple]);
@@ -78,7 +77,7 @@ for (const [multiple, aim] of [
     }
   });
 
-t.test('Controllers: the node confirms nothing for seconds if it cannot hold the old queue', { skip }, async (t) => {
+t.test('Controllers: the node confirms nothing for seconds if it cannot hold the old queue', async (t) => {
   const { run, php } = setup(t, { canHold: false });
   const shares = await run(30, [php('inbox'), 5]);
   t.equal(worstFourSeconds(shares), 0);
@@ -86,7 +85,7 @@ t.test('Controllers: the node confirms nothing for seconds if it cannot hold the
 });
 
 for (const seconds of [2, 5])
-  t.test(`Controllers: a peak of ${seconds} seconds through a proxy loses no call`, { skip }, async (t) => {
+  t.test(`Controllers: a peak of ${seconds} seconds through a proxy loses no call`, async (t) => {
     const { node, run, nginx, sdk } = setup(t);
     const [peak, other] = [nginx('inbox'), sdk('room')];
     for (const round of ROUNDS) {
@@ -100,7 +99,7 @@ for (const seconds of [2, 5])
     }
   });
 
-t.test('Controllers: held calls outlast an overload for which a proxy still waits', { skip }, async (t) => {
+t.test('Controllers: held calls outlast an overload for which a proxy still waits', async (t) => {
   const { run, nginx, php } = setup(t);
   const early = nginx('inbox');
   for (const round of ROUNDS) {
@@ -112,7 +111,7 @@ t.test('Controllers: held calls outlast an overload for which a proxy still wait
   }
 });
 
-t.test('Controllers: a short burst refuses nothing', { skip }, async (t) => {
+t.test('Controllers: a short burst refuses nothing', async (t) => {
   const { node, client, run, php, sdk } = setup(t);
   const loads = [php('inbox.burst'), sdk('inbox.burst'), php('inbox.other'), sdk('room')];
   for (const round of ROUNDS) {
@@ -128,7 +127,7 @@ for (const [fault, seconds, otherPrefix] of [
   ['a stalled disk', 12, 'room'],
   ['a frozen leader', 3, 'inbox.other'],
 ] as const)
-  t.test(`Controllers: ${fault} fails no publish to other channels`, { skip }, async (t) => {
+  t.test(`Controllers: ${fault} fails no publish to other channels`, async (t) => {
     const { node, client, run, php, sdk } = setup(t);
     const others = [php(otherPrefix), sdk(otherPrefix)];
     const runWith = (time: number, affected) =>
@@ -149,7 +148,7 @@ for (const [fault, seconds, otherPrefix] of [
     }
   });
 
-t.test('Controllers: a node that was frozen refuses nothing, and the socket is used again', { skip }, async (t) => {
+t.test('Controllers: a node that was frozen refuses nothing, and the socket is used again', async (t) => {
   const { node, client, run, php, sdk } = setup(t);
   const loads = [php('inbox'), sdk('inbox')];
   /** Resolves with the number of calls that the client has sent over HTTP. */
@@ -171,7 +170,7 @@ t.test('Controllers: a node that was frozen refuses nothing, and the socket is u
   }
 });
 
-t.test('Controllers: the client slows down while all writes stall, and then recovers', { skip }, async (t) => {
+t.test('Controllers: the client slows down while all writes stall, and then recovers', async (t) => {
   const { node, client, run, sdk } = setup(t);
   for (const round of ROUNDS) {
     node.stalledPrefix = 'inbox';

@@ -1,11 +1,10 @@
-/** Tests upgrades that happen after their request was read, which uWebSockets.js 20.51 handles with a use-after-free. */
+/** Tests upgrades that happen after their request was read, when the library no longer corks the socket itself. */
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { connect } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import t from 'tap';
-import { shrinksMemoryInPlace } from '../../../../src/runtime/platform.js';
 import { serving } from '../../../listeners/harness.js';
 
 /** Makes glibc fill freed memory with 0x10, which is the library's flag for closing after a response. */
@@ -26,29 +25,21 @@ const PROGRAM = `
   process.stdout.write(String(listeners.count()));
   listeners.close();`;
 
-for (const [allocator, env] of [
-  ["glibc's allocator", { GLIBC_TUNABLES }],
-  ['a preloaded library', { GLIBC_TUNABLES, LD_PRELOAD: 'libc.so.6' }],
-] as const)
-  t.test(`Handshake: delayed upgrades stay open if freed memory is overwritten, with ${allocator}`, async (t) => {
-    const args = ['--input-type=module', '--eval', PROGRAM];
-    const { stdout, stderr } = await promisify(execFile)(process.execPath, args, { env });
-    t.equal(stdout, '901');
-    t.equal(stderr, '', 'the library does not warn about uncorked writes');
-  });
+t.test('Handshake: delayed upgrades stay open if freed memory is overwritten', async (t) => {
+  const args = ['--input-type=module', '--eval', PROGRAM];
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, args, { env: { GLIBC_TUNABLES } });
+  t.equal(stdout, '901');
+  t.equal(stderr, '', 'the library does not warn about uncorked writes');
+});
 
 /** Each write of a TLS socket is a record, and node:tls emits one chunk per record, even if several arrive together. */
-t.test(
-  'Handshake: a delayed response is sent in one write',
-  { skip: !shrinksMemoryInPlace() && "needs glibc's allocator" },
-  async (t) => {
-    const fileOf = (name: string) => fileURLToPath(new URL(`../../../listeners/certificates/${name}`, import.meta.url));
-    const { port, script } = await serving(t, { tls: { cert: fileOf('one.pem'), key: fileOf('one.key') } });
-    script.authorize = (_request, done) => void setImmediate(done, { accept: true });
-    const socket = connect({ host: '127.0.0.1', port, rejectUnauthorized: false });
-    t.teardown(() => socket.destroy());
-    const upgrade = `Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13`;
-    socket.write(`GET / HTTP/1.1\r\nHost: localhost\r\n${upgrade}\r\nSec-WebSocket-Key: ${'A'.repeat(22)}==\r\n\r\n`);
-    t.match(String(await once(socket, 'data')), /^HTTP\/1.1 101 .*\r\n\r\n$/s);
-  },
-);
+t.test('Handshake: a delayed response is sent in one write', async (t) => {
+  const fileOf = (name: string) => fileURLToPath(new URL(`../../../listeners/certificates/${name}`, import.meta.url));
+  const { port, script } = await serving(t, { tls: { cert: fileOf('one.pem'), key: fileOf('one.key') } });
+  script.authorize = (_request, done) => void setImmediate(done, { accept: true });
+  const socket = connect({ host: '127.0.0.1', port, rejectUnauthorized: false });
+  t.teardown(() => socket.destroy());
+  const upgrade = `Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13`;
+  socket.write(`GET / HTTP/1.1\r\nHost: localhost\r\n${upgrade}\r\nSec-WebSocket-Key: ${'A'.repeat(22)}==\r\n\r\n`);
+  t.match(String(await once(socket, 'data')), /^HTTP\/1.1 101 .*\r\n\r\n$/s);
+});

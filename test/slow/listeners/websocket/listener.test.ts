@@ -385,10 +385,7 @@ t.test('WebSocketListener: shares a port if all listeners enable sharing', async
     one.listeners.close();
     two.listeners.close();
   });
-  const opening = one.listeners.listenWebSocket(config, one.script);
-  if (IS_FALLBACK && process.versions.node.localeCompare('22.12', 'en', { numeric: true }) < 0)
-    return t.rejects(opening, { message: /listeners on the ws engine with --workers need Node\.js 22\.12/ });
-  await opening;
+  await one.listeners.listenWebSocket(config, one.script);
   await two.listeners.listenWebSocket(config, two.script);
   for (let i = 0; i < 40; i++) await Client.open(port);
   t.equal(one.listeners.count() + two.listeners.count(), 40);

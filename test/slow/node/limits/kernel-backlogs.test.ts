@@ -3,7 +3,6 @@ import { once } from 'node:events';
 import { get } from 'node:http';
 import { connect } from 'node:net';
 import t from 'tap';
-import { loadUws } from '../../../../src/listeners/uws.js';
 import { stalledSendQueues } from '../../../../src/net/send-queues.js';
 import { createNodeFrom } from '../../../../src/node/index.js';
 import { Client, loadSettings, luaFolder, post, quietLog } from '../../../node/cluster.js';
@@ -57,9 +56,7 @@ t.test('A node in a full container closes the clients whose backlog is in the ke
   t.equal(await publish('before'), 4);
 
   reading.usedBytes = LIMIT - 1;
-  // The older release of uWebSockets.js reports no ports, so only the TCP client can be found.
-  const closed = loadUws().failures.length === 1 ? 1 : 3;
-  await until(async () => (await publish('after')) === 4 - closed);
+  await until(async () => (await publish('after')) === 1);
   const metrics = await (await fetch(`http://${node.addresses.api}/metrics`)).text();
-  t.match(metrics, new RegExp(`^lumesh_drops_total\\S*waiting_bytes\\S* ${closed}$`, 'm'));
+  t.match(metrics, /^lumesh_drops_total\S*waiting_bytes\S* 3$/m);
 });
