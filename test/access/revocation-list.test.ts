@@ -86,5 +86,5 @@ t.test('RevocationList: copies converge, and a revocation holds unless a later u
     const holds = ({ user, revokedAt, expiresAt }: Revocation) => expiresAt <= now || lists[0].covers(user, revokedAt);
     return new Set(lists.map((list) => list.digest())).size === 1 && [...expected.values()].every(holds);
   });
-  t.doesNotThrow(() => fc.assert(property, { numRuns: 500 }));
+  await t.resolves(fc.assert(property, { numRuns: 500 }));
 });

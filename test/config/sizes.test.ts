@@ -18,7 +18,7 @@ t.test('loadConfig: the error for a list that is too long has its length and the
 t.test("covers: agrees with the core's patterns", async (t) => {
   const text = fc.string({ unit: fc.constantFrom('a', 'b', '*'), maxLength: 6 });
   const property = fc.property(text, text, (a, b) => covers(a, b) === new Pattern(a).matches(b));
-  t.doesNotThrow(() => fc.assert(property, { numRuns: 2000 }));
+  await t.resolves(fc.assert(property, { numRuns: 2000 }));
 });
 
 t.test('covers: does not backtrack over many wildcards', async (t) => {

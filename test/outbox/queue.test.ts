@@ -111,7 +111,7 @@ t.test('RowQueue: sends every row, and only after the earlier barriers and rows 
     }
     assert.equal(table.size, 0);
   });
-  t.doesNotThrow(() => fc.assert(property));
+  await t.resolves(fc.assert(property));
 });
 
 t.test('RowQueue: a barrier waits for a first attempt, but not for a failing channel', async (t) => {

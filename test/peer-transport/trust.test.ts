@@ -148,7 +148,7 @@ t.test('Handshake: a proof is valid only for its own step, key and transcript', 
 });
 
 t.test('Handshake: a proof is invalid if the boundary between two names moves', async (t) => {
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string(), fc.string(), fc.string(), (a, b, c) => {
       const nonces = { dialerNonce: Buffer.alloc(32), listenerNonce: Buffer.alloc(32), link: 1 };
       const one = { cluster: a, dialer: `${b}${c}`, listener: '', ...nonces };

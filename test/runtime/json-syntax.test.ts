@@ -37,5 +37,5 @@ t.test('findJsonSyntaxError: accepts the same input as JSON.parse', async (t) =>
     for (const text of [json, json.slice(0, at) + char + json.slice(at + removed)])
       equal(findJsonSyntaxError(text) === null, isJson(text));
   });
-  t.doesNotThrow(() => fc.assert(edits, { numRuns: 500 }));
+  await t.resolves(fc.assert(edits, { numRuns: 500 }));
 });

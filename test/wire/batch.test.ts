@@ -19,7 +19,7 @@ function skipped(bytes: Buffer, lane: WireLane): string[] {
 t.test('Batch: frames of every kind survive a round trip in order', async (t) => {
   for (const lane of LANES) {
     const names = new ChannelInterner();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(ofLane(lane), { maxLength: 30 }), (frames) => {
         const back = write(frames).flatMap((batch) => readBatch(batch, lane, names, 1 << 20));
         t.strictSame(plain(back), plain(frames));
@@ -71,7 +71,7 @@ t.test('readBatch: skips unknown fields', async (t) => {
 });
 
 t.test('readBatch: throws MalformedBatch for a batch that is truncated at any position', async (t) => {
-  fc.assert(
+  await fc.assert(
     fc.property(ofLane('data'), fc.nat(), (frame, place) => {
       const [batch] = write([frame]);
       const cut = batch.subarray(0, 1 + (place % (batch.length - 1)));

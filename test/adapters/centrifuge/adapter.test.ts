@@ -419,7 +419,7 @@ t.test('Centrifuge adapter: random commands get one reply each, in order, or a d
     request: fc.oneof({ weight: 9, arbitrary: request }, { weight: 1, arbitrary: value }),
   });
   const cut = fc.option(fc.nat(400), { freq: 20 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(command, { maxLength: 12 }), cut, (commands, cut) => {
       const node = new FakeNode({ on_publish: () => [null], on_rpc: () => [7], on_message: () => [] });
       const socket = node.connected();
@@ -466,7 +466,7 @@ t.test('Centrifuge adapter: truncated or corrupt protobuf closes only its own co
     const expected = between.includes(length) ? null : { code: 3501, reason: /not protobuf/ };
     t.match(endAfter(complete.subarray(0, length)), expected, `${length} bytes`);
   }
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(complete.length - 1), fc.uint8Array({ minLength: 1, maxLength: 6 }), (at, garbage) => {
       const end = endAfter(Buffer.concat([complete.subarray(0, at), garbage, complete.subarray(at + garbage.length)]));
       return end === null || end.code >= 3500;

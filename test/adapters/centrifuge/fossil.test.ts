@@ -15,9 +15,9 @@ t.test('createDelta: the reference decoder restores the target', async (t) => {
     fc.uint8Array({ max: 1, maxLength: 90, size: 'max' }),
   );
   const order = fc.array(fc.nat(7), { maxLength: 30, size: 'max' });
-  fc.assert(
-    fc.property(fc.array(piece, { minLength: 8, maxLength: 8 }), order, order, (pieces, ...orders) => {
-      const [source, target] = orders.map((indexes) => Buffer.concat(indexes.map((i) => pieces[i])));
+  await fc.assert(
+    fc.property(fc.array(piece, { minLength: 8, maxLength: 8 }), order, order, (pieces, first, second) => {
+      const [source, target] = [first, second].map((indexes) => Buffer.concat(indexes.map((i) => pieces[i])));
       return target.equals(applyDelta<Uint8Array>(source, createDelta(source, target)));
     }),
     { numRuns: 1000 },
@@ -26,7 +26,7 @@ t.test('createDelta: the reference decoder restores the target', async (t) => {
 });
 
 t.test('createDelta: copies moved blocks and reads repetitive payloads a bounded number of times', async (t) => {
-  const blocks = fc.sample(fc.uint8Array({ minLength: 1000, maxLength: 1000 }), { numRuns: 3, unbiased: true });
+  const blocks = await fc.sample(fc.uint8Array({ minLength: 1000, maxLength: 1000 }), { numRuns: 3, unbiased: true });
   t.ok(createDelta(Buffer.concat(blocks), Buffer.concat([Buffer.from('new'), ...blocks.toReversed()])).length < 50);
   const [source, target] = [sparse(997), sparse(1009)];
   let reads = 0;

@@ -30,7 +30,7 @@ t.test('Channel escaping: round-trips arbitrary bytes', async (t) => {
   t.equal(nameOf(Buffer.from([0, 0xff])), '%00%FF');
   t.equal(nameOf(Buffer.from([])), '%-');
   t.equal(nameOf(Buffer.from('%-')), '%25-');
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, (channel) => {
       const name = nameOf(channel);
       return validateChannelName(name) === null && bytesOf(name).equals(channel);
@@ -72,7 +72,7 @@ t.test('Glob: matches like Redis', async (t) => {
 });
 
 t.test('Glob: the coarse mesh pattern matches every channel that the glob matches', async () => {
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, bytes, fc.integer({ min: 0, max: 24 }), (pattern, channel, shared) => {
       // Share a prefix with the pattern, because random channels would almost never match.
       const alike = Buffer.concat([pattern.subarray(0, shared), channel]);

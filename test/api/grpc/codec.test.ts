@@ -39,7 +39,7 @@ function readReply(reply: Framed): object {
 const readPublish = (bytes: Buffer) => decodePublish(new ByteReader(bytes));
 
 t.test('gRPC codec: decodes any PublishRequest that protobufjs encodes', async (t) => {
-  fc.assert(
+  await fc.assert(
     fc.property(text, bytes, fc.boolean(), uint64, text, text, (channel, data, binary, id, key, traceparent) => {
       const request = { channel, data: Buffer.from(data), binary, id: String(id), key, traceparent };
       const read = readPublish(PublishStream.requestSerialize(request) as Buffer);
@@ -81,7 +81,7 @@ t.test('gRPC codec: protobufjs decodes any encoded PublishReply', async (t) => {
     fail: fc.nat(),
     unconfirmed: fc.array(text),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(uint64, error, counts, (id, problem, result) => {
       const request = readPublish(PublishStream.requestSerialize({ id: String(id) }) as Buffer);
       const failed = problem && new MeshError(problem.kind, problem.message, problem.retryAfter);
@@ -100,7 +100,7 @@ t.test('gRPC codec: protobufjs decodes any encoded PublishReply', async (t) => {
 });
 
 t.test('gRPC codec: protobufjs decodes any encoded Message', async (t) => {
-  fc.assert(
+  await fc.assert(
     fc.property(text, bytes, fc.boolean(), fc.option(text), (channel, data, binary, pattern) => {
       const read = Subscribe.responseDeserialize(encodeMessage({ channel, data, binary }, pattern)) as {
         channel: string;

@@ -22,7 +22,7 @@ t.test('POST /v1/publish: delivers a string as text and other JSON exactly as wr
   t.equal(await published('{"channel":"a","data":""}'), '');
   t.equal(await published('{"data":[1],"channel":"a","data":[2]}'), '[2]');
   await fc.assert(
-    fc.asyncProperty(fc.array(fc.jsonValue({ maxDepth: 3 })), async (value) => {
+    fc.property(fc.array(fc.jsonValue({ maxDepth: 3 })), async (value) => {
       const json = JSON.stringify(value, null, 1);
       return (await published(`{"idempotencyKey":"{,:","data":${json},"channel":"a"}`)) === json;
     }),

@@ -63,7 +63,7 @@ t.test('publish: the quick validator agrees with the schema', async (t) => {
   );
   const { params, parseQuickly } = METHODS.publish;
   let accepted = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.record(fields, { requiredKeys: ['channel', 'data'] }), stray, (known, extra) => {
       const quick = parseQuickly({ ...known, ...extra });
       if (quick === null) return true;

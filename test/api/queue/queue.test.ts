@@ -241,7 +241,7 @@ t.test('Queue: every value is acknowledged once or remains queued, for any seque
     fc.record({ do: fc.constant('cancel' as const), consumer }),
     fc.record({ do: fc.constant('gone' as const), consumer }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const { queue, turn } = local();
       const consumers = [0, 1, 2].map(() => new FakeConsumer());

@@ -25,7 +25,7 @@ t.test('Publish fast path: agrees with JSON.parse on every request that it accep
   const word = fc.oneof(fc.string({ unit: 'grapheme' }), fc.string({ unit: 'grapheme-ascii' }));
   const id = fc.oneof(fc.constant(undefined), fc.nat(), fc.maxSafeInteger(), fc.string(), fc.constant(0));
   let common = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(word, word, id, (c, d, i) => {
       const text = JSON.stringify({ m: 'mesh.publish', p: { c, d }, i });
       const read = quick(text);
@@ -40,7 +40,7 @@ t.test('Publish fast path: agrees with JSON.parse on every request that it accep
 
 t.test('Publish fast path: encodes responses exactly as JSON.stringify does', async (t) => {
   const number = fc.oneof(fc.nat(20), fc.maxSafeInteger().map(Math.abs));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(number, number, number), { minLength: 1 }), (answers) =>
       answers.every(
         ([s, f, i]) =>
@@ -55,7 +55,7 @@ t.test('Publish fast path: encodes responses exactly as JSON.stringify does', as
 t.test('Publish fast path: declines requests in any other form', async (t) => {
   const text = '{"m":"mesh.publish","p":{"c":"user","d":"data"},"i":12}';
   t.ok(quick(text));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(text.length - 1), fc.string({ maxLength: 2 }), (at, put) => {
       const changed = text.slice(0, at) + put + text.slice(at + 1);
       const read = quick(changed);
@@ -83,7 +83,7 @@ t.test('Publish fast path: declines requests in any other form', async (t) => {
 t.test('Publish fast path: agrees with the general path of version 2', async (t) => {
   const word = fc.string({ unit: 'grapheme-ascii' });
   let common = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(word, word, fc.nat(), fc.maxSafeNat(), fc.maxSafeNat(), (channel, data, id, delivered, failed) => {
       const receipt = JSON_RPC.receipt({ delivered, failed, unconfirmed: [], position: null, duplicate: false });
       if (

@@ -102,7 +102,7 @@ export function conform(name: string, make: () => Promise<Fixture>): void {
         fc.record({ op: fc.constant('publish' as const), seat: fc.constant(0), channel: fc.nat(1) }),
         fc.record({ op: fc.constant('turn' as const), seat: fc.constant(0), channel: fc.constant(0) }),
       );
-      const property = fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 120 }), async (steps) => {
+      const property = fc.property(fc.array(step, { minLength: 10, maxLength: 120 }), async (steps) => {
         run++;
         const channels = [new LocalChannel(`p${run}`, fixture.sockets), new LocalChannel(`q${run}`, fixture.sockets)];
         const members = channels.map(() => new Set<number>());

@@ -22,7 +22,7 @@ t.test('utf8Length: agrees with TextEncoder', async (t) => {
   const encoder = new TextEncoder();
   const half = fc.constantFrom('\ud800', '\udbff', '\udc00', '\udfff', 'a', 'é', '€');
   const text = fc.oneof(fc.string({ unit: 'binary' }), fc.string({ unit: 'grapheme' }), fc.string({ unit: half }));
-  fc.assert(fc.property(text, (text) => utf8Length(text) === encoder.encode(text).length));
+  await fc.assert(fc.property(text, (text) => utf8Length(text) === encoder.encode(text).length));
   for (const edge of [
     '\u007f',
     '\u0080',

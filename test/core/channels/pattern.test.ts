@@ -24,7 +24,7 @@ const letters = fc.string({ unit: fc.constantFrom('a', 'b', '.', '*'), maxLength
 
 t.test('ChannelTable: finds the matching patterns while patterns are added and removed', async () => {
   const change = fc.record({ pattern: letters, on: fc.boolean() });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(change, { maxLength: 40 }), fc.array(letters, { minLength: 1 }), (changes, names) => {
       const channels = new ChannelTable();
       const expectedPatterns = new Set<string>();

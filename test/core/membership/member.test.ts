@@ -22,7 +22,7 @@ const record: fc.Arbitrary<MemberRecord> = fc.record({
 const base = recordOf('a');
 
 t.test('precedence: is antisymmetric and transitive', async (t) => {
-  fc.assert(
+  await fc.assert(
     fc.property(record, record, record, (a, b, c) => {
       t.equal(Math.sign(precedence(a, b)) + Math.sign(precedence(b, a)), 0);
       if (precedence(a, b) >= 0 && precedence(b, c) >= 0) t.ok(precedence(a, c) >= 0);
@@ -34,7 +34,7 @@ t.test('precedence: is antisymmetric and transitive', async (t) => {
 t.test('precedence: the same updates produce an equivalent record in any order', async (t) => {
   const last = (records: readonly MemberRecord[]): MemberRecord =>
     records.reduce((known, next) => (precedence(next, known) > 0 ? next : known));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc
         .array(record, { minLength: 1, maxLength: 8 })
@@ -59,7 +59,7 @@ t.test(
 );
 
 t.test('precedence: a death is final for one instance and generation at any incarnation', async (t) => {
-  fc.assert(
+  await fc.assert(
     fc.property(record, record, (a, b) => {
       if (a.boot !== b.boot || a.gen !== b.gen || isLive(a) || !isLive(b)) return;
       t.ok(precedence(a, b) > 0);

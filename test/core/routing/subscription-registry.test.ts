@@ -321,7 +321,7 @@ t.test('SubscriptionRegistry: delivers to a channel and all matching patterns, a
 t.test('SmallSet: behaves like a Set, including iteration order', async () => {
   const ones = Array.from({ length: 4 }, (_, id) => ({ id }));
   const step = fc.tuple(fc.constantFrom('add' as const, 'delete' as const), fc.constantFrom(...ones));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
       const few = new SmallSet<object>();
       const set = new Set<object>();

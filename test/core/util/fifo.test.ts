@@ -8,7 +8,7 @@ t.test('Fifo: behaves like an array and shrinks as it empties', async () => {
     fc.tuple(fc.constant('shift' as const), fc.nat(3000)),
     fc.tuple(fc.constant('unshift' as const), fc.nat(5)),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 8 }), (steps) => {
       const fifo = new Fifo<number>();
       const list: number[] = [];

@@ -36,7 +36,7 @@ function open({ host, script }: Harness, id = '1') {
 t.test('Framing: delivers complete packets in order for any chunk boundaries', async (t) => {
   const harness = await loadTcpScript(t, LINES);
   let id = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.stringMatching(/^[a-z]{0,12}$/), { maxLength: 30 }),
       fc.array(fc.integer({ min: 1, max: 20 }), { minLength: 1, maxLength: 40 }),

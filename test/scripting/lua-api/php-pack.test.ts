@@ -123,7 +123,7 @@ t.test('mix.php_pack and php_unpack: every integer code round-trips the low byte
   for (const [code, { size, float }] of NUMBER_CODES) {
     if (float) continue;
     const signed = 'cslqiQJP'.includes(code);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }), (value) => {
         const out = phpPack(code, [value]);
         if (out instanceof LuaApiError) return false;
@@ -142,6 +142,8 @@ t.test('mix.php_pack and php_unpack: never throw for any format or input', async
     fc.double(),
     fc.uint8Array().map((array) => Buffer.from(array)),
   );
-  fc.assert(fc.property(formats, fc.array(value, { maxLength: 6 }), (format, values) => void phpPack(format, values)));
-  fc.assert(fc.property(formats, fc.uint8Array(), (format, input) => void phpUnpack(format, Buffer.from(input))));
+  await fc.assert(
+    fc.property(formats, fc.array(value, { maxLength: 6 }), (format, values) => void phpPack(format, values)),
+  );
+  await fc.assert(fc.property(formats, fc.uint8Array(), (format, input) => void phpUnpack(format, Buffer.from(input))));
 });

@@ -34,7 +34,7 @@ t.test('Base64: matches the vectors of RFC 4648 section 10', async (t) => {
   for (const wrong of ['Zg', 'Zg=', 'Z===', 'Zg==Zg==', 'Zm9v!A==', 'Zm9_', 'Zm 9', 'Zg==\0']) {
     t.ok(base64Decode(bytes(wrong)) instanceof LuaApiError, `refuses ${JSON.stringify(wrong)}`);
   }
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array(), (array) => {
       const back = base64Decode(base64Encode(Buffer.from(array)) as Buffer);
       return !(back instanceof LuaApiError) && back.equals(array);
@@ -178,6 +178,6 @@ t.test('Text functions: never throw for any input', async () => {
     fc.uint8Array().map((array) => Buffer.from(array).toString('latin1')),
     fc.string({ unit: fc.constantFrom(...'a[]=&%2.: /?#@\0') }),
   );
-  fc.assert(fc.property(text, (value) => void [parseStr(value), parseUrl(value), base64Decode(bytes(value))]));
-  fc.assert(fc.property(text, text, (value, by) => split(value, by).join(by) === value));
+  await fc.assert(fc.property(text, (value) => void [parseStr(value), parseUrl(value), base64Decode(bytes(value))]));
+  await fc.assert(fc.property(text, text, (value, by) => split(value, by).join(by) === value));
 });

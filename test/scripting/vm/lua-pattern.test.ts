@@ -132,7 +132,7 @@ t.test('Lua patterns: find, match, gmatch and gsub agree with the built-in match
     if (ours !== native) t.comment(`${call}(${JSON.stringify(args)}): ${ours} instead of ${native}`);
     return ours === native;
   };
-  fc.assert(
+  await fc.assert(
     fc.property(
       subject,
       pattern,
@@ -141,12 +141,12 @@ t.test('Lua patterns: find, match, gmatch and gsub agree with the built-in match
     ),
     { numRuns: 3000 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(subject, pattern, (s, p) => agree('gmatch', [s, p])),
     { numRuns: 1500 },
   );
   const replacement = fc.constantFrom('x', '<%0>', '%1', '%%', '', '%2', 'a%1b%0', '%', '%z');
-  fc.assert(
+  await fc.assert(
     fc.property(
       subject,
       pattern,
@@ -172,7 +172,7 @@ t.test('Lua patterns: every class, and arbitrary pattern text, match as in the V
   check('gmatch', 'abc', '.', '2');
   check('gsub', 'abc', '.', 'x', '2');
   const text = (alphabet: string, maxLength: number) => fc.string({ unit: fc.constantFrom(...alphabet), maxLength });
-  fc.assert(
+  await fc.assert(
     fc.property(text('az\0\xff()]^-', 10), text('%%%azZbf1\0\xff()[]^$*+-?.', 8), (s, p) => {
       for (const call of ['find', 'match', 'gmatch']) check(call, s, p);
     }),
@@ -182,7 +182,7 @@ t.test('Lua patterns: every class, and arbitrary pattern text, match as in the V
 });
 
 t.test('Lua patterns: a plain search agrees with String.indexOf', async () => {
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.stringMatching(/^[ab]{0,60}$/),
       fc.stringMatching(/^[ab]{0,8}$/),

@@ -42,7 +42,7 @@ t.test('API fuzzing: HTTP handles random parameters', async (t) => {
   const running = await live(t);
   const paths = ['/v1/mesh/publish', '/v1/mesh/send', '/v1/conn/call', '/v1/mesh/broadcast'];
   await fc.assert(
-    fc.asyncProperty(fc.constantFrom(...paths), fc.oneof(params, value), async (path, body) => {
+    fc.property(fc.constantFrom(...paths), fc.oneof(params, value), async (path, body) => {
       const [status, text] = await running.answer(path, body);
       return isAnswer(text) && (status === 200) === (JSON.parse(text).E === null);
     }),
@@ -54,7 +54,7 @@ t.test('API fuzzing: HTTP handles random parameters', async (t) => {
 t.test('API fuzzing: HTTP rejects random bytes in the body', async (t) => {
   const running = await live(t);
   await fc.assert(
-    fc.asyncProperty(fc.uint8Array({ maxLength: 200 }), async (bytes) => {
+    fc.property(fc.uint8Array({ maxLength: 200 }), async (bytes) => {
       const response = await fetch(`${running.url}/v1/mesh/publish`, { method: 'POST', body: bytes });
       return response.status === 400 && isAnswer(await response.text());
     }),
@@ -84,7 +84,7 @@ t.test('API fuzzing: WebSocket handles random calls and text', async (t) => {
     fc.json(),
   );
   await fc.assert(
-    fc.asyncProperty(text, async (sent) => (sent === 'ping' ? true : isAnswer(await client.request(sent)))),
+    fc.property(text, async (sent) => (sent === 'ping' ? true : isAnswer(await client.request(sent)))),
     { numRuns: RUNS },
   );
   t.equal(await client.request('ping'), 'pong');
@@ -93,7 +93,7 @@ t.test('API fuzzing: WebSocket handles random calls and text', async (t) => {
 t.test('API fuzzing: WebSocket handles random topic and channel lists', async (t) => {
   const running = await live(t);
   await fc.assert(
-    fc.asyncProperty(fc.oneof(value, fc.array(fc.string(), { maxLength: 5 })), async (list) => {
+    fc.property(fc.oneof(value, fc.array(fc.string(), { maxLength: 5 })), async (list) => {
       const client: Client = await running.socket();
       const answers = [
         await client.request({ m: 'queue.pop', p: { t: list } }),
@@ -112,7 +112,7 @@ t.test('API fuzzing: WebSocket handles random binary messages', async (t) => {
   const running = await live(t);
   const client = await running.socket();
   await fc.assert(
-    fc.asyncProperty(fc.uint8Array({ minLength: 5, maxLength: 300 }), async (bytes) => {
+    fc.property(fc.uint8Array({ minLength: 5, maxLength: 300 }), async (bytes) => {
       client.ws.send(bytes, { binary: true });
       return isAnswer(await client.next());
     }),
@@ -128,7 +128,7 @@ t.test('API fuzzing: gRPC returns a documented status for random messages', asyn
   const expected = new Set(['0', '3', '5', '8', '12', '13']);
   const methods = ['Publish', 'PublishStream', 'Send'];
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.constantFrom(...methods),
       fc.uint8Array({ maxLength: 80 }),
       fc.boolean(),

@@ -4,10 +4,10 @@ import { once } from 'node:events';
 import { connect as connectHttp2 } from 'node:http2';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { WebSocket } from 'ws';
+import type { SeededRandom } from '../../../src/sim/world/random.js';
 import { words } from '../../adapters/redis/raw.js';
 import { lumeshClient, subscribe } from '../../api/grpc/lumesh-client.js';
 import type { Addresses } from '../../processes/process.js';
-import fc from '../../support/property.js';
 import { repeatUntil, until } from '../../support/until.js';
 import { MAP_LOADS } from './map-loads.js';
 
@@ -22,11 +22,11 @@ export class Target {
 
   constructor(
     readonly addresses: Addresses,
-    private seed: number,
+    private readonly random: SeededRandom,
   ) {}
 
   pick<T>(...choices: T[]): T {
-    return fc.sample(fc.constantFrom(...choices), { seed: this.seed++, numRuns: 1 })[0];
+    return choices[this.random.below(choices.length)];
   }
 
   /** Returns unused channel names of a random kind. Long names have a wide character, so that they take two bytes per character. */

@@ -22,9 +22,7 @@ import { TrustedProxies } from '../../../src/net/trusted-proxies.js';
 import fc from '../../support/property.js';
 
 function fuzz<T>(name: string, input: fc.Arbitrary<T>, check: (value: T) => void): void {
-  t.test(`Fuzzing: ${name}`, async (t) =>
-    t.doesNotThrow(() => fc.assert(fc.property(input, check), { numRuns: 1000 })),
-  );
+  t.test(`Fuzzing: ${name}`, async (t) => t.resolves(fc.assert(fc.property(input, check), { numRuns: 1000 })));
 }
 
 /** Valid inputs in which a few ranges are removed, repeated or replaced by random bytes. */

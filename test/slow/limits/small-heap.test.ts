@@ -2,6 +2,7 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import t, { type Test } from 'tap';
+import { SeededRandom } from '../../../src/sim/world/random.js';
 import type { Addresses } from '../../processes/process.js';
 import { temporaryDirectory } from '../../support/directories.js';
 import { IS_FALLBACK, NEEDS_UWS } from '../../support/engine.js';
@@ -45,12 +46,10 @@ const settings = [
   `storage={directory: ${temporaryDirectory(t)}, bootstrap: 1}`,
   'maxBufferedBytes=33554432',
 ];
-/** build/node delays optimization, but this node is busy for minutes. It gets the value of src/cli/start/jit-tuning.ts. */
-const jitFlags = process.versions.node.startsWith('22.') ? ['--invocation-count-for-turbofan=500'] : [];
 const child = fork(MAIN, ['start', ...settings.flatMap((setting) => ['--set', setting])], {
   silent: true,
   execPath: NODE,
-  execArgv: ['--max-old-space-size=160', ...jitFlags],
+  execArgv: ['--max-old-space-size=160'],
   env: { PATH: process.env.PATH, ...LONG_TIMEOUTS },
 });
 t.teardown(() => child.kill('SIGKILL'));
@@ -66,7 +65,7 @@ const [{ addresses }] = (await Promise.race([once(child, 'message'), crashed])) 
 const RELEASED = ['connections', 'api_connections', 'subscriptions', 'budget_bytes'];
 
 async function drive(t: Test, name: string): Promise<void> {
-  const target = new Target(addresses, fc.readConfigureGlobal().seed ?? 1);
+  const target = new Target(addresses, new SeededRandom(fc.readConfigureGlobal().seed ?? 1));
   // The connections of a load that hangs would make all later loads fail too.
   t.on('timeout', () => target.abandon());
   try {
@@ -81,7 +80,7 @@ async function drive(t: Test, name: string): Promise<void> {
 
 // `LOAD=filters` runs only the loads with that word in their name.
 const names = Object.keys(LOADS).filter((name) => name.includes(process.env.LOAD ?? ''));
-for (const name of fc.sample(fc.shuffledSubarray(names, { minLength: names.length }), 1)[0]) {
+for (const name of (await fc.sample(fc.shuffledSubarray(names, { minLength: names.length }), 1))[0]) {
   await t.test(
     `Small heap: the node survives ${name}, and releases the memory`,
     { timeout: 300_000, ...(name.startsWith('compressed') && NEEDS_UWS) },

@@ -86,7 +86,7 @@ t.test(
     );
     let published = 0;
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.constantFrom(...HEADS),
         fc.uint8Array({ minLength: 1, maxLength: 400 }),
         fc.array(message, { maxLength: 5 }),

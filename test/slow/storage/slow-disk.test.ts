@@ -10,7 +10,6 @@ import { LookupLimit } from '../../../src/storage/log/lookup-limit.js';
 import { chunkKey } from '../../../src/storage/records/keys.js';
 import { contentsOf, Model, read } from '../../storage/model.js';
 import { entry, maintain, NODE_RECORD, open, reopen, write } from '../../storage/stores.js';
-import { deferred } from '../../support/deferred.js';
 import { temporaryDirectory } from '../../support/directories.js';
 import { until } from '../../support/until.js';
 
@@ -89,7 +88,7 @@ t.test('Slow disk: a call to the thread pool is limited by the size that its ent
 
 t.test('Slow disk: prefetched keys do not block, and do not wait for other reads', async (t) => {
   const { store, handles, blocking, calls } = await inboxes(t);
-  const { promise: held, resolve: release } = deferred();
+  const { promise: held, resolve: release } = Promise.withResolvers();
   for (let i = 0; i < 2; i++) void store.reader.queue.run(() => held);
   let hasStarted = false;
   const third = store.reader.queue.run(async () => {
@@ -168,7 +167,7 @@ t.test('LookupLimit: doubles after a fast call, and falls after a slow one or a 
 
 t.test('Slow disk: a waiting read does not return an entry that has replaced the requested one', async (t) => {
   const { model, store, handles } = await inboxes(t);
-  const { promise: held, resolve: release } = deferred();
+  const { promise: held, resolve: release } = Promise.withResolvers();
   for (let i = 0; i < 2; i++) void store.reader.queue.run(() => held);
   const reading = read(store, handles[0], { from: 3, to: 3 }, 1000);
   // The truncation needs a scan, which must not wait in the queue too.
@@ -213,7 +212,7 @@ t.test('Slow disk: a write that waits for an earlier lookup stalls only if the d
   // A write of the marker must not be in progress while the time passes.
   store.committer.advanceMarker = () => undefined;
   await store.committer.markerWrite;
-  const lookup = deferred();
+  const lookup = Promise.withResolvers();
   store.database.guard = new FlushGuard(() => true);
   store.database.guard.noteLookup(lookup.promise);
   await change(() => [add(4)]);
@@ -229,7 +228,7 @@ t.test('Slow disk: a write that waits for an earlier lookup stalls only if the d
 
 t.test('Slow disk: a write that waits for a compaction stalls only if that makes no progress', async (t) => {
   const { store, change } = await inboxes(t, false);
-  const { promise: compaction, resolve: release } = deferred();
+  const { promise: compaction, resolve: release } = Promise.withResolvers();
   store.maintenance.reserve = () => compaction;
   void change(() => [add(4)]);
   const passSeconds = async (seconds: number) => {

@@ -14,7 +14,7 @@ const wrapped = (frame: Frame): object => ({
 });
 
 t.test('BatchWriter: splits batches at frame boundaries to stay within maxBatchBytes', async (t) => {
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(ofLane('data'), { maxLength: 60 }), fc.integer({ min: 64, max: 900 }), (frames, limit) => {
       const batches = write(frames, limit);
       t.strictSame(plain(batches.flatMap((batch) => read(batch, 'data'))), plain(frames));
@@ -27,7 +27,7 @@ t.test('BatchWriter: splits batches at frame boundaries to stay within maxBatchB
 
 t.test('BatchWriter: the protobuf library decodes its output', async (t) => {
   for (const lane of LANES) {
-    fc.assert(
+    await fc.assert(
       fc.property(ofLane(lane), (frame) => {
         const [batch] = write([frame]);
         const decoded = library.deserialize(batch) as { frames: Record<string, object>[] };
@@ -40,7 +40,7 @@ t.test('BatchWriter: the protobuf library decodes its output', async (t) => {
 
 t.test('readBatch: decodes the output of the protobuf library', async (t) => {
   for (const lane of LANES) {
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(ofLane(lane), { maxLength: 10 }), (frames) => {
         const bytes = library.serialize({ frames: frames.map(wrapped) });
         t.strictSame(plain(read(bytes, lane)), plain(frames));
@@ -50,7 +50,7 @@ t.test('readBatch: decodes the output of the protobuf library', async (t) => {
 });
 
 t.test('Batch: the codec of DurableBatch and the protobuf library agree in both directions', async (t) => {
-  fc.assert(
+  await fc.assert(
     fc.property(ofKind('durableBatch'), (frame) => {
       const expected = library.serialize({ frames: [wrapped(frame)] });
       const decoded = [read(expected, 'data'), library.deserialize(write([frame])[0])];
@@ -68,11 +68,11 @@ t.test('readBatch: throws only MalformedBatch for random or corrupted bytes', as
     }
   };
   for (const lane of LANES) {
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), (bytes) => safely(Buffer.from(bytes), lane)),
       { numRuns: 500 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(ofLane(lane), fc.nat(), fc.nat(255), (frame, place, value) => {
         const batch = Buffer.from(write([frame])[0]);
         batch[place % batch.length] = value;

@@ -23,7 +23,7 @@ t.test('JSON input: validation in pieces agrees with JSON.parse, for valid and f
     seen.add(parses(text));
     return (jsonProblem(text, pieceLength) === null) === parses(text);
   });
-  fc.assert(property, { numRuns: 3000 });
+  await fc.assert(property, { numRuns: 3000 });
   t.equal(seen.size, 2);
   for (const text of ['[,1]', '[1,]', '[1,,2]', '{,"a":1}', '{"a":1,2}', '{"a",1}', '1,2', '[1},2]', '[1],[2]'])
     t.type(jsonProblem(text, 0), 'string', text);

@@ -30,7 +30,7 @@ function read(value: Reply): unknown {
 }
 
 t.test('RESP encoder: redis-parser decodes any reply correctly', async (t) => {
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(reply, { maxLength: 4 }), (replies) => {
       t.strictSame(parseReplies(replies.map((one) => encodeReply(one, 2))), replies.map(read));
     }),
@@ -39,7 +39,7 @@ t.test('RESP encoder: redis-parser decodes any reply correctly', async (t) => {
 });
 
 t.test('RESP encoder: redis-parser decodes any message push correctly', async (t) => {
-  fc.assert(
+  await fc.assert(
     fc.property(fc.option(bytes), bytes, bytes, (pattern, channel, data) => {
       const name = pattern === null ? 'message' : 'pmessage';
       const expected = [Buffer.from(name), ...(pattern === null ? [] : [pattern]), channel, data];

@@ -18,7 +18,7 @@ function readAll(pieces: readonly Buffer[], bounds = BOUNDS): string[][] {
 t.test('RespParser: returns the same requests however the input is split', async (t) => {
   const word = fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes));
   const words = fc.array(word, { minLength: 1, maxLength: 6 });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(words, { maxLength: 6 }),
       fc.array(fc.integer({ min: 1, max: 50 }), { maxLength: 60 }),

@@ -40,7 +40,7 @@ const before = fc.oneof(
 );
 
 t.test('EntryLog: behaves like an array under random appends, removals and reads', async (t) => {
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 12 }), before, fc.nat(150), (steps, ahead, limit) => {
       const blocks = new BlockAllocator();
       const log = new EntryLog(new BlockCursor(blocks));

@@ -80,7 +80,7 @@ t.test(
     const ofRedis = await open(...Array<string>(3).fill(`127.0.0.1:${port}`));
     const ofMesh = await open(one, two, two);
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 15 }), async (steps) => {
+      fc.property(fc.array(step, { minLength: 5, maxLength: 15 }), async (steps) => {
         const [expected, got] = await Promise.all([runSteps(ofRedis, steps), runSteps(ofMesh, steps)]);
         deepStrictEqual(got, expected);
       }),

@@ -19,5 +19,5 @@ t.test("GroupPatterns: no channel of another group has a group's prefix", async 
     const groups = new GroupPatterns(patterns);
     for (const prefix of groups.prefixesOf(group)) assert.equal(groups.groupOf(prefix + rest), group);
   });
-  t.doesNotThrow(() => fc.assert(property, { numRuns: 10_000 }));
+  await t.resolves(fc.assert(property, { numRuns: 10_000 }));
 });

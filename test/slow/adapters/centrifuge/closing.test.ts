@@ -57,7 +57,7 @@ t.test('Closing: a WebSocket that closes at any suspension point leaves no subsc
     closeAtStep: fc.integer({ min: 1, max: 18 }),
     how: fc.constantFrom('close', 'terminate', 'malformed'),
   });
-  const property = fc.asyncProperty(scenario, async ({ server, commands, isOneFrame, closeAtStep, how }) => {
+  const property = fc.property(scenario, async ({ server, commands, isOneFrame, closeAtStep, how }) => {
     backend.requests.length = 0;
     const client = await RawClient.open(urlOf(node, server));
     const close = (): void => (how === 'malformed' ? client.socket.send('malformed') : client.socket[how]());

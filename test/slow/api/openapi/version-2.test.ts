@@ -116,7 +116,7 @@ t.test('OpenAPI: every response to a generated request matches the description',
       { arbitrary: fc.constant(null), weight: 2 },
       fc.tuple(fc.constantFrom('unknown', ...fields), fc.jsonValue({ maxDepth: 1 })),
     );
-    const property = fc.asyncProperty(
+    const property = fc.property(
       generate(resolve(schema), example),
       damage,
       fc.boolean(),

@@ -6,7 +6,7 @@ import fc from '../../../support/property.js';
 const letters = fc.string({ unit: fc.constantFrom('a', 'b', '.', '*'), maxLength: 12 });
 
 t.test('Pattern: agrees with the equivalent regular expression', async () => {
-  fc.assert(
+  await fc.assert(
     fc.property(letters, letters, (pattern, name) => {
       const escaped = pattern.split('*').map((piece) => piece.replaceAll('.', '\\.'));
       return new Pattern(pattern).matches(name) === new RegExp(`^${escaped.join('.*')}$`).test(name);

@@ -135,7 +135,7 @@ for (const [kind, numRuns] of [
 ] as const)
   t.test(`Subscriptions: clients see what the model predicts (${kind} channel)`, async (t) => {
     const steps = fc.array(stepOf, { minLength: 25, maxLength: 25 });
-    const property = fc.asyncProperty(fc.noBias(steps), fc.boolean(), async (sequence, isCrowded) => {
+    const property = fc.property(fc.noBias(steps), fc.boolean(), async (sequence, isCrowded) => {
       const channel = `${kind}.${++runs}`;
       const run = new Run(channel, kind);
       for (let i = 0; isCrowded && kind !== 'map' && i < BYSTANDERS; i++) await library.subscribe(channel, () => {});
@@ -155,5 +155,5 @@ for (const [kind, numRuns] of [
         for (const socket of sockets) await socket.exchange({ op: 'unsubscribe', channel });
       }
     });
-    await t.resolves(fc.assert(property, { numRuns, endOnFailure: true }));
+    await t.resolves(await fc.assert(property, { numRuns, endOnFailure: true }));
   });

@@ -19,7 +19,7 @@ t.test('RespParser: agrees with redis-parser on corrupted input', async (t) => {
   const requests = fc.array(fc.array(word, { minLength: 1, maxLength: 5 }), { minLength: 1, maxLength: 5 });
   const breaks = fc.array(fc.tuple(fc.nat(), fc.constantFrom(...Buffer.from('*$:+-\r\n0129x'))), { maxLength: 2 });
   let compared = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(requests, breaks, fc.nat(), (all, changes, cut) => {
       const bytes = Buffer.concat(all.map((one) => request(...one)));
       for (const [at, byte] of changes) bytes[at % bytes.length] = byte;
