@@ -167,7 +167,7 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
     this.deadline = deps.now() + deps.limits.keepAliveMs;
     deps.server.emit('connection', this);
     socket.on('data', this.onData).on('end', this.onEnd).on('drain', this.schedule).on('close', this.onClose);
-    socket.on('error', this.collectBuffered);
+    socket.on('error', ignore);
   }
 
   get remoteAddress(): string {
@@ -224,18 +224,10 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
   private readonly onClose = (): void => {
     if (this.state !== 'open') return this.release();
     this.socketClosed = true;
-    this.collectBuffered();
-    this.schedule();
-  };
-
-  /**
-   * Collects the bytes that Node.js buffered while the socket was paused. This cannot wait for the 'close' event that follows
-   * an error, because a socket that is resumed in between discards them.
-   */
-  private readonly collectBuffered = (): void => {
-    if (this.state !== 'open') return;
+    // Collect the bytes that Node.js buffered while the socket was paused.
     const buffered: Buffer | null = this.socket.read();
     if (buffered !== null) this.unread = Buffer.concat([this.unread, buffered]);
+    this.schedule();
   };
 
   private readonly schedule = (): void => {
@@ -517,4 +509,8 @@ function uncorkAll(): void {
   const sockets = corkedSockets;
   corkedSockets = [];
   for (const socket of sockets) socket.uncork();
+}
+
+function ignore(): void {
+  // A 'close' event always follows.
 }
