@@ -8,8 +8,9 @@ import atexit
 import math
 import re
 from collections.abc import AsyncGenerator
-from typing import TYPE_CHECKING
 from urllib.parse import quote, unquote, urlsplit
+
+lazy import aiohttp
 
 from ._http import MAX_IDLE_SECONDS, Request, Response, basic_auth, network_error
 from ._process import ProcessId, current_process
@@ -17,13 +18,10 @@ from ._slots import AsyncSlots
 from ._tracebacks import hides_async_frames
 from ._trio import is_in_trio, run_in_asyncio
 
-if TYPE_CHECKING:
-    from aiohttp import ClientResponseError
-
 CONNECT_SHARE = 0.9
 """Connecting times out before the whole request does, so that the error shows that nothing was sent."""
 
-_open_pools: set["AsyncPool"] = set()
+_open_pools: set[AsyncPool] = set()
 """Prevents the garbage collection of open pools. In a child process, that would remove the sockets from the parent's
 event loop."""
 
@@ -32,8 +30,6 @@ class AsyncPool:
     """The connections of one client in one event loop."""
 
     def __init__(self, max_in_flight: int) -> None:
-        import aiohttp
-
         self.process = current_process()
         self.loop = asyncio.get_running_loop()
         self.slots = AsyncSlots(max_in_flight)
@@ -43,8 +39,6 @@ class AsyncPool:
 
     @hides_async_frames
     async def send(self, request: Request) -> Response:
-        import aiohttp
-
         endpoint, seconds = request.endpoint, request.timeout_seconds
         timeout = aiohttp.ClientTimeout(
             total=seconds,
@@ -69,10 +63,10 @@ class AsyncPool:
                 return Response(response.status, response.headers.get("retry-after"), await response.read())
         except aiohttp.ClientHttpProxyError as refusal:
             return Response(refusal.status, None, b"")
-        except (aiohttp.ClientError, asyncio.TimeoutError) as cause:
+        except (TimeoutError, aiohttp.ClientError) as cause:
             if isinstance(cause, aiohttp.ClientResponseError):
                 _remove_request_headers(cause)
-            is_timeout = isinstance(cause, asyncio.TimeoutError)
+            is_timeout = isinstance(cause, TimeoutError)
             was_connected = not isinstance(cause, aiohttp.ClientConnectorError | aiohttp.ConnectionTimeoutError)
             raise network_error(request, cause, is_timeout=is_timeout, was_connected=was_connected) from cause
 
@@ -92,7 +86,7 @@ def _proxy_headers(credentials: str) -> dict[str, str]:
     return {"proxy-authorization": basic_auth(text, "latin-1" if max(text) <= "\xff" else "utf-8")}
 
 
-def _remove_request_headers(error: "ClientResponseError") -> None:
+def _remove_request_headers(error: aiohttp.ClientResponseError) -> None:
     """The error for an invalid response would show the request's credentials in its repr."""
     info = error.request_info
     headers = info.headers.copy()
@@ -101,7 +95,7 @@ def _remove_request_headers(error: "ClientResponseError") -> None:
     error.args = (error.request_info, error.history)
 
 
-async def _close_with_loop(pool: AsyncPool) -> AsyncGenerator[None, None]:
+async def _close_with_loop(pool: AsyncPool) -> AsyncGenerator[None]:
     """An event loop has no shutdown hook, but it closes a suspended generator at shutdown or when it is collected."""
     try:
         yield
@@ -128,9 +122,7 @@ class AsyncPools:
 
     def __init__(self, max_in_flight: int) -> None:
         self._max_in_flight = max_in_flight
-        self._pools: dict[
-            tuple[ProcessId, asyncio.AbstractEventLoop], tuple[AsyncPool, AsyncGenerator[None, None]]
-        ] = {}
+        self._pools: dict[tuple[ProcessId, asyncio.AbstractEventLoop], tuple[AsyncPool, AsyncGenerator[None]]] = {}
 
     async def current(self) -> AsyncPool:
         key = (current_process(), asyncio.get_running_loop())

@@ -5,12 +5,12 @@ import ssl
 import threading
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import closing
-from typing import Any
+from typing import Any, Self
 
 from . import api
 from ._async_http import AsyncPools
 from ._broadcast import Broadcast
-from ._codec import OMITTED, Omitted, Params, ResultT
+from ._codec import OMITTED, Params
 from ._error import LumeshError
 from ._handlers import TaskRunner, ThreadRunner
 from ._http import create_endpoints
@@ -38,7 +38,7 @@ class _Client:
         attempt_timeout_seconds: float = 10,
         ssl_context: ssl.SSLContext | None = None,
         max_in_flight: int = 256,
-        proxy: str | Omitted | None = OMITTED,
+        proxy: str | OMITTED | None = OMITTED,
         encoder: Encoder | None = None,
     ) -> None:
         """Creates a client, which connects on its first call.
@@ -80,7 +80,7 @@ class Lumesh(_Client):
         """Reads and writes maps."""
         return Maps(self, lambda call, timeout: Attempts(self._cluster, call, timeout).run(self._pools))
 
-    def __enter__(self) -> "Lumesh":
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -89,7 +89,7 @@ class Lumesh(_Client):
     def close(self) -> None:
         self._pools.close()
 
-    def call(self, params: Params[ResultT], *, timeout_seconds: float | None = None) -> ResultT:
+    def call[ResultT](self, params: Params[ResultT], *, timeout_seconds: float | None = None) -> ResultT:
         """Calls the method to which a class in `lumesh_client.api` belongs. It is retried if that is harmless."""
         return Attempts(self._cluster, Call(params), timeout_seconds).run(self._pools)
 
@@ -98,7 +98,7 @@ class Lumesh(_Client):
         channel: str,
         data: Any,
         *,
-        idempotency_key: str | Omitted | None = OMITTED,
+        idempotency_key: str | OMITTED | None = OMITTED,
         if_position: str | None = None,
         erases: Sequence[str] | None = None,
         edit: bool | None = None,
@@ -129,7 +129,7 @@ class Lumesh(_Client):
         channels: Sequence[str],
         data: Any,
         *,
-        idempotency_key: str | Omitted | None = OMITTED,
+        idempotency_key: str | OMITTED | None = OMITTED,
         as_string: bool | None = None,
         exclude: str | None = None,
         wait: bool | None = None,
@@ -177,7 +177,7 @@ class Lumesh(_Client):
         )
         return self.call(params, timeout_seconds=timeout_seconds)
 
-    def pages(self, params: Params[ResultT], *, timeout_seconds: float | None = None) -> Iterator[ResultT]:
+    def pages[ResultT](self, params: Params[ResultT], *, timeout_seconds: float | None = None) -> Iterator[ResultT]:
         """Yields each page of a method that takes a `cursor`. The time limit applies to each request."""
         pending: Params[ResultT] | None = check_paged(params)
         while pending:
@@ -248,7 +248,7 @@ class AsyncLumesh(_Client):
             self, lambda call, timeout: Attempts(self._cluster, call, timeout).run_async(self._async_pools)
         )
 
-    async def __aenter__(self) -> "AsyncLumesh":
+    async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, *_: object) -> None:
@@ -257,7 +257,7 @@ class AsyncLumesh(_Client):
     async def aclose(self) -> None:
         await self._async_pools.close()
 
-    async def call(self, params: Params[ResultT], *, timeout_seconds: float | None = None) -> ResultT:
+    async def call[ResultT](self, params: Params[ResultT], *, timeout_seconds: float | None = None) -> ResultT:
         """Calls the method to which a class in `lumesh_client.api` belongs. It is retried if that is harmless."""
         return await Attempts(self._cluster, Call(params), timeout_seconds).run_async(self._async_pools)
 
@@ -266,7 +266,7 @@ class AsyncLumesh(_Client):
         channel: str,
         data: Any,
         *,
-        idempotency_key: str | Omitted | None = OMITTED,
+        idempotency_key: str | OMITTED | None = OMITTED,
         if_position: str | None = None,
         erases: Sequence[str] | None = None,
         edit: bool | None = None,
@@ -297,7 +297,7 @@ class AsyncLumesh(_Client):
         channels: Sequence[str],
         data: Any,
         *,
-        idempotency_key: str | Omitted | None = OMITTED,
+        idempotency_key: str | OMITTED | None = OMITTED,
         as_string: bool | None = None,
         exclude: str | None = None,
         wait: bool | None = None,
@@ -346,7 +346,9 @@ class AsyncLumesh(_Client):
         )
         return await self.call(params, timeout_seconds=timeout_seconds)
 
-    async def pages(self, params: Params[ResultT], *, timeout_seconds: float | None = None) -> AsyncIterator[ResultT]:
+    async def pages[ResultT](
+        self, params: Params[ResultT], *, timeout_seconds: float | None = None
+    ) -> AsyncIterator[ResultT]:
         """Yields each page of a method that takes a `cursor`. The time limit applies to each request."""
         pending: Params[ResultT] | None = check_paged(params)
         while pending:

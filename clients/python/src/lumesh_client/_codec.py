@@ -1,26 +1,16 @@
 """Converts between the API's JSON, which has names in camel case, and data classes with names in snake case."""
 
 import dataclasses
-import enum
 import functools
 import re
-import types
 import typing
-from typing import Any, ClassVar, Generic, TypeVar
+from typing import Any, ClassVar
 
-ResultT = TypeVar("ResultT")
-
-
-class Omitted(enum.Enum):
-    """The default of a parameter for which `None` has a meaning of its own."""
-
-    OMITTED = enum.auto()
+OMITTED = sentinel("OMITTED")
+"""The default of a parameter for which `None` has a meaning of its own."""
 
 
-OMITTED = Omitted.OMITTED
-
-
-class Params(Generic[ResultT]):
+class Params[ResultT]:
     """The parameters of a method whose result is `ResultT`."""
 
     _method: ClassVar[str]
@@ -28,7 +18,7 @@ class Params(Generic[ResultT]):
     """True if executing the call twice has the same effect as executing it once."""
 
 
-def result_type(params: Params[ResultT]) -> type[ResultT]:
+def result_type[ResultT](params: Params[ResultT]) -> type[ResultT]:
     base = type(params).__orig_bases__[0]  # type: ignore[attr-defined]
     return typing.cast(type[ResultT], typing.get_args(base)[0])
 
@@ -66,7 +56,7 @@ def decode(kind: Any, value: Any) -> Any:
     if value is None or isinstance(value, (str, int, float)):
         return value
     origin, arguments = typing.get_origin(kind), typing.get_args(kind)
-    if origin in (types.UnionType, typing.Union):
+    if origin is typing.Union:
         return decode(next((one for one in arguments if _fits(one, value)), Any), value)
     if origin is list:
         return [decode(arguments[0], item) for item in value]

@@ -4,14 +4,14 @@ import dataclasses
 from typing import Any
 
 from . import api
-from ._codec import Params, ResultT
+from ._codec import Params
 from ._error import LumeshError
 
 HISTORY_PAGE = 1000
 """The number of messages that `messages` requests at once. A node also limits the bytes of a response."""
 
 
-def check_paged(params: Params[ResultT]) -> Params[ResultT]:
+def check_paged[ResultT](params: Params[ResultT]) -> Params[ResultT]:
     # A trace has a cursor for as long as it runs, so an iterator would poll it without a pause.
     if not hasattr(params, "cursor") or isinstance(params, api.TracesReadParams):
         raise TypeError(f"{params._method} does not return a list in pages; use call")

@@ -1,6 +1,7 @@
 """Converts the application's values to JSON and back."""
 
 import base64
+import builtins
 import dataclasses
 import datetime
 import decimal
@@ -10,9 +11,8 @@ import json
 import uuid
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, TypeVar, overload
+from typing import Any, overload
 
-T = TypeVar("T")
 Encoder = Callable[[Any], Any]
 
 
@@ -54,14 +54,14 @@ def _validator(kind: Any) -> Callable[[bytes], Any]:
 class Payload:
     """Reads the payload of a job, a retained message or a map entry."""
 
-    def bytes(self: Any) -> bytes:
+    def bytes(self: Any) -> builtins.bytes:
         """Returns the payload as bytes, whether it was published as text or as binary data."""
         return (self.data or "").encode() if self.base64 is None else base64.b64decode(self.base64)
 
     @overload
     def json(self) -> Any: ...
     @overload
-    def json(self, kind: type[T]) -> T: ...
+    def json[T](self, kind: type[T]) -> T: ...
     def json(self, kind: Any = None) -> Any:
         """Parses the payload as JSON. Pydantic validates and converts it if a type, such as a data class, is given."""
         return json.loads(self.bytes()) if kind is None else _validator(kind)(self.bytes())

@@ -5,7 +5,7 @@ import json
 import time
 
 from . import api
-from ._codec import ResultT, decode
+from ._codec import decode
 from ._error import LumeshError
 from ._http import Response
 
@@ -25,14 +25,14 @@ def to_exception(error: api.ApiError) -> LumeshError:
     )
 
 
-def parse_response(url: str, response: Response, kind: type[ResultT]) -> ResultT:
+def parse_response[ResultT](url: str, response: Response, kind: type[ResultT]) -> ResultT:
     try:
         body = json.loads(response.body)
         if response.status == 200 and isinstance(body, dict):
             result: ResultT = decode(kind, body)
             return result
         error = to_exception(decode(api.ApiError, {**body["error"]}))
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         error = _foreign_error(url, response)
     raise error
 
@@ -63,5 +63,5 @@ def _parse_retry_after(header: str) -> float | None:
         return float(header)
     try:
         return max(email.utils.parsedate_to_datetime(header).timestamp() - time.time(), 0)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None

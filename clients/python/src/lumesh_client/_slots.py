@@ -73,7 +73,7 @@ class AsyncSlots:
         turns = self._groups.setdefault(group, asyncio.Semaphore(self._turns))
         try:
             await asyncio.wait_for(turns.acquire(), seconds)
-        except asyncio.TimeoutError:
+        except TimeoutError:
             return None
         return turns
 
@@ -84,7 +84,7 @@ class AsyncSlots:
         else:
             try:
                 await asyncio.wait_for(self._free.acquire() if is_retry else self._acquire_in_turn(), seconds)
-            except asyncio.TimeoutError:
+            except TimeoutError:
                 return False
         self.congestion.acquired()
         return True

@@ -11,7 +11,7 @@ from ._tracebacks import hides_frames
 
 
 def _base64url(data: bytes) -> str:
-    return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
+    return base64.urlsafe_b64encode(data, padded=False).decode()
 
 
 def _encode_part(value: Mapping[str, Any]) -> str:

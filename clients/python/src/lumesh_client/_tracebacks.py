@@ -3,13 +3,9 @@
 import functools
 import sys
 from collections.abc import Awaitable, Callable
-from typing import ParamSpec, TypeVar
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
-def hides_frames(function: Callable[P, T]) -> Callable[P, T]:
+def hides_frames[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     """Ends the traceback of every exception at the call of `function`.
 
     That includes exceptions that interrupt the function, such as a cancellation or the time limit of a task queue.
@@ -17,30 +13,29 @@ def hides_frames(function: Callable[P, T]) -> Callable[P, T]:
 
     @functools.wraps(function)
     def call(*args: P.args, **kwargs: P.kwargs) -> T:
-        callers_error = sys.exc_info()[1]
+        callers_error = sys.exception()
         try:
             return function(*args, **kwargs)
         except BaseException as error:
             del args, kwargs
             _drop_frames(error, callers_error)
-            # In Python 3.10, a bare `raise` would restore the traceback.
-            raise error
+            raise
 
     return call
 
 
-def hides_async_frames(function: Callable[P, Awaitable[T]]) -> Callable[P, Awaitable[T]]:
+def hides_async_frames[**P, T](function: Callable[P, Awaitable[T]]) -> Callable[P, Awaitable[T]]:
     """Works like `hides_frames`, for a coroutine function."""
 
     @functools.wraps(function)
     async def call(*args: P.args, **kwargs: P.kwargs) -> T:
-        callers_error = sys.exc_info()[1]
+        callers_error = sys.exception()
         try:
             return await function(*args, **kwargs)
         except BaseException as error:
             del args, kwargs
             _drop_frames(error, callers_error)
-            raise error
+            raise
 
     return call
 

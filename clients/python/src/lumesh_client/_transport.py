@@ -8,10 +8,9 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import Generic
 
 from ._async_http import AsyncPools
-from ._codec import Params, ResultT, encode, result_type
+from ._codec import Params, encode, result_type
 from ._congestion import Congestion
 from ._error import LumeshError
 from ._failover import Failover
@@ -63,7 +62,7 @@ class Cluster:
         return max(backoff, requested + jitter)
 
 
-class Call(Generic[ResultT]):
+class Call[ResultT]:
     """One call across all its attempts."""
 
     def __init__(self, params: Params[ResultT]) -> None:
@@ -82,7 +81,7 @@ class Call(Generic[ResultT]):
         raise error
 
 
-class Attempts(Generic[ResultT]):
+class Attempts[ResultT]:
     """Sends a call until it succeeds, fails permanently, or has no time left."""
 
     def __init__(

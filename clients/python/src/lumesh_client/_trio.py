@@ -6,11 +6,9 @@ import contextlib
 import sys
 import threading
 from collections.abc import Callable, Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 from ._process import ProcessId, current_process
-
-T = TypeVar("T")
 
 _loops: dict[ProcessId, asyncio.AbstractEventLoop] = {}
 
@@ -28,7 +26,7 @@ def is_in_trio() -> bool:
     return True
 
 
-async def run_in_asyncio(call: Callable[[], Coroutine[Any, Any, T]]) -> T:
+async def run_in_asyncio[T](call: Callable[[], Coroutine[Any, Any, T]]) -> T:
     """Waits for `call` in a Trio task. Cancelling the task cancels the call."""
     trio = sys.modules["trio"]
     token, finished = trio.lowlevel.current_trio_token(), trio.Event()

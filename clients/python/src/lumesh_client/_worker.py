@@ -12,7 +12,7 @@ from typing import Any
 from . import api
 from ._acknowledger import Acknowledger
 from ._async_http import AsyncPools
-from ._codec import Params, ResultT
+from ._codec import Params
 from ._error import LumeshError
 from ._handlers import Outcome, Runner
 from ._job import Job, WorkOptions
@@ -250,10 +250,10 @@ class Worker:
             message = "the lease ended before it was extended, so the job may run twice; raise lease_seconds"
             self._report(LumeshError("lease_lost", message), job)
 
-    async def _call(self, params: Params[ResultT], **limits: Any) -> ResultT:
+    async def _call[ResultT](self, params: Params[ResultT], **limits: Any) -> ResultT:
         return await self._attempts(params, **limits).run_async(self._consumer.pools)
 
-    def _attempts(self, params: Params[ResultT], **limits: Any) -> Attempts[ResultT]:
+    def _attempts[ResultT](self, params: Params[ResultT], **limits: Any) -> Attempts[ResultT]:
         # The concurrency limits a worker's requests, and an extension must not wait behind the handlers' publishes.
         return Attempts(self._consumer.cluster, Call(params), needs_slot=False, **limits)
 

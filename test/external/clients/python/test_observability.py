@@ -87,7 +87,7 @@ def test_a_network_error_has_no_credentials(kind, failure, route):
         proxy = None if route == "direct" else f"http://shop:{SECRET}@{address}"
         publish(kind(url, **LOGIN, proxy=proxy), timeout_seconds=0.1)
     assert leaks_of(raised.value) == []
-    assert isinstance(raised.value.__cause__, urllib3.exceptions.HTTPError | aiohttp.ClientError | asyncio.TimeoutError)
+    assert isinstance(raised.value.__cause__, urllib3.exceptions.HTTPError | aiohttp.ClientError | TimeoutError)
 
 
 def test_an_interrupted_call_has_no_credentials(monkeypatch):
@@ -102,7 +102,7 @@ def test_an_interrupted_call_has_no_credentials(monkeypatch):
 
 
 def test_a_cancelled_call_has_no_credentials():
-    with silent() as address, pytest.raises(asyncio.TimeoutError) as raised:
+    with silent() as address, pytest.raises(TimeoutError) as raised:
         asyncio.run(asyncio.wait_for(AsyncLumesh(f"http://{address}", **LOGIN).publish("news", "hello"), 0.05))
     assert leaks_of(raised.value) == []
 

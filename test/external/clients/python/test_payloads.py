@@ -1,7 +1,7 @@
 """Checks that Python's usual types survive a publish, and that other values are refused."""
 
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import datetime, timezone, UTC
 from decimal import Decimal
 from uuid import UUID
 
@@ -25,7 +25,7 @@ class Order:
 
 def test_typed_values_are_read_back(lumesh_node):
     lumesh = Lumesh(lumesh_node.url)
-    order = Order(UUID(int=1), datetime(2026, 1, 2, tzinfo=timezone.utc), Decimal("1.10"), [Customer(firstName="Ann")])
+    order = Order(UUID(int=1), datetime(2026, 1, 2, tzinfo=UTC), Decimal("1.10"), [Customer(firstName="Ann")])
     lumesh.publish("log:orders", order)
     lumesh.map.set("map:orders", "1", order)
     [message] = lumesh.history("log:orders").messages
