@@ -7,8 +7,6 @@ import { DurableCluster } from '../processes/durable-cluster.js';
 import { until } from '../support/until.js';
 import { JAVASCRIPT_DRIVER } from './driver.js';
 
-export const NO_WEBSOCKET = typeof WebSocket === 'undefined' && 'Node.js 20 has no WebSocket';
-
 /** Records the publishes that this process sends over WebSockets, and its warnings, until the test ends. */
 export function watchSockets(t: Test) {
   const sent: { socket: WebSocket; data: unknown }[] = [];

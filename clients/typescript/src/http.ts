@@ -26,7 +26,7 @@ export function createPost(url: string, headers: HeaderValues, customFetch: Fetc
   // Deno's `fetch` has no option that disables the proxy. Its `node:https` needs further permissions, and TLS hides
   // the credentials from a proxy.
   const prefersNodeHttp = 'Deno' in globalThis ? isDirect && url.startsWith('http:') : globalThis.process?.versions?.uv;
-  // Unlike an import, `getBuiltinModule` does not disturb bundlers for other runtimes. Node.js has it from 20.16.
+  // Unlike an import, `getBuiltinModule` does not disturb bundlers for other runtimes. A polyfill of `process` may lack it.
   const hasNodeHttp = prefersNodeHttp && typeof globalThis.process?.getBuiltinModule === 'function';
   const withFetch = postWithFetch(url, headers, fetchOnce, isPlatformFetch);
   if (!hasNodeHttp) return withFetch;

@@ -58,25 +58,22 @@ export function postWithNode(url: URL, headers: HeaderValues, isDirect: boolean)
       else if (!socket.connecting) stage = 'waiting';
       else socket.once('encrypted' in socket ? 'secureConnect' : 'connect', () => (stage = 'waiting'));
     });
-    let fail: (error: Error) => void;
-    const response = new Promise<HttpResponse>((resolve, reject) => {
-      fail = reject;
-      request.on('error', reject).on('response', (incoming) => {
-        stage = 'waiting';
-        if (incoming.socket) usedAt.set(incoming.socket, Date.now());
-        const status = incoming.statusCode ?? 0;
-        const retryAfter = status === 200 ? null : incoming.headers['retry-after'];
-        let text = '';
-        incoming.setEncoding('utf8').on('error', reject);
-        incoming.on('data', (chunk) => (text += chunk)).on('end', () => resolve({ status, retryAfter, text }));
-      });
+    const { promise: response, resolve, reject } = Promise.withResolvers<HttpResponse>();
+    request.on('error', reject).on('response', (incoming) => {
+      stage = 'waiting';
+      if (incoming.socket) usedAt.set(incoming.socket, Date.now());
+      const status = incoming.statusCode ?? 0;
+      const retryAfter = status === 200 ? null : incoming.headers['retry-after'];
+      let text = '';
+      incoming.setEncoding('utf8').on('error', reject);
+      incoming.on('data', (chunk) => (text += chunk)).on('end', () => resolve({ status, retryAfter, text }));
     });
     request.end(body);
     function abort(): void {
       const error = new Error('the request was aborted');
       request.destroy(error);
       // A request emits no error while it waits for a socket, such as a proxy's tunnel.
-      fail(error);
+      reject(error);
     }
     return { response, stage: () => stage, abort };
   };

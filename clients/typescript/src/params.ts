@@ -1,5 +1,5 @@
 /** Builds the parameters of publishes and of writes to maps. */
-import { isBytes, toBase64, typeName } from './encoding.js';
+import { isBytes, typeName } from './encoding.js';
 
 export interface KeyOption {
   /** Identifies the call, so that a retry does not take effect twice. Default: a random key. `null` sends no key. */
@@ -22,7 +22,7 @@ export function toParams<Message extends KeyOption & { data: unknown }>(message:
   const bytes = typeName(data) === 'ArrayBuffer' ? new Uint8Array(data as ArrayBuffer) : data;
   return {
     ...others,
-    ...(isBytes(bytes) ? { base64: toBase64(bytes) } : { data }),
+    ...(isBytes(bytes) ? { base64: bytes.toBase64() } : { data }),
     ...withKey({ idempotencyKey }),
   };
 }

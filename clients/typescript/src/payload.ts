@@ -1,5 +1,5 @@
 /** Reads the payload of a job, a retained message or a map entry. */
-import { fromBase64, utf8 } from './encoding.js';
+import { utf8 } from './encoding.js';
 
 /** `Uint8Array<ArrayBuffer>`, which web APIs require, in a form that TypeScript before 5.7 also accepts. */
 type Bytes = ReturnType<Uint8Array['slice']>;
@@ -17,7 +17,7 @@ interface Encoded {
 }
 
 export function payloadOf({ data, base64 }: Encoded): Payload {
-  const bytes = (): Bytes => (base64 === undefined ? utf8(data ?? '') : fromBase64(base64));
+  const bytes = (): Bytes => (base64 === undefined ? utf8(data ?? '') : Uint8Array.fromBase64(base64));
   return { bytes, json: () => JSON.parse(data ?? new TextDecoder().decode(bytes())) };
 }
 

@@ -1,5 +1,5 @@
 /** Signs the JSON Web Tokens with which clients connect and subscribe. */
-import { toBase64, utf8 } from './encoding.js';
+import { utf8 } from './encoding.js';
 import { toJson } from './json.js';
 import { checkNoOthers } from './options.js';
 
@@ -14,8 +14,7 @@ export interface TokenOptions {
   readonly claims?: Readonly<Record<string, unknown>> | undefined;
 }
 
-const toBase64Url = (bytes: Uint8Array): string =>
-  toBase64(bytes).replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '');
+const toBase64Url = (bytes: Uint8Array): string => bytes.toBase64({ alphabet: 'base64url', omitPadding: true });
 const encodePart = (value: object): string => toBase64Url(utf8(toJson(value)));
 
 /** Returns an HS256 token with which a user connects. It has the `iat` claim that revocation needs. */

@@ -1,7 +1,7 @@
 /** Sends calls to a node, and retries them on the next one. */
 import { parseAddress } from './address.js';
 import { Congestion } from './congestion.js';
-import { toBase64, utf8 } from './encoding.js';
+import { utf8 } from './encoding.js';
 import { LumeshError } from './error.js';
 import type { HttpResponse, Post, Stage } from './exchange.js';
 import { ExpiringSlots } from './expiring-slots.js';
@@ -110,7 +110,7 @@ export class Transport {
     if ((user === undefined) !== (password === undefined))
       throw new TypeError('give both user and password, or neither');
     const headers: Record<string, string> = { 'content-type': 'application/json' };
-    if (user !== undefined) headers.authorization = `Basic ${toBase64(utf8(`${user}:${password}`))}`;
+    if (user !== undefined) headers.authorization = `Basic ${utf8(`${user}:${password}`).toBase64()}`;
     this.endpoints = addresses.map((address) => ({
       url: address.url,
       post: (address.usesSocket ? createSocketPost : createPost)(address.url, headers, fetch),

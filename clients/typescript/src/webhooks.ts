@@ -1,5 +1,5 @@
 /** Verifies the Standard Webhooks signature of presence, occupancy and consumer webhooks. */
-import { fromBase64, isBytes, utf8 } from './encoding.js';
+import { isBytes, utf8 } from './encoding.js';
 import { LumeshError } from './error.js';
 import type { PulledMessage } from './generated/api.js';
 import { checkDuration, checkNoOthers } from './options.js';
@@ -88,12 +88,12 @@ export async function verifyWebhook<Event extends WebhookEvent = WebhookEvent>(
     refuse(`its timestamp differs from this machine's clock by more than ${toleranceSeconds} seconds`);
 
   const encoded = /^whsec_([A-Za-z0-9+/]{2,}={0,2})$/.exec(secret)?.[1];
-  const keyBytes = encoded === undefined ? utf8(secret) : fromBase64(encoded);
+  const keyBytes = encoded === undefined ? utf8(secret) : Uint8Array.fromBase64(encoded);
   const key = await crypto.subtle.importKey('raw', keyBytes, { name: 'HMAC', hash: 'SHA-256' }, false, ['verify']);
   const signed = utf8(`${headerOf(headers, 'webhook-id')}.${timestamp}.${text}`);
   for (const signature of signatures) {
     const base64 = SIGNATURE.exec(signature)?.[1];
-    if (base64 && (await crypto.subtle.verify('HMAC', key, fromBase64(base64), signed)))
+    if (base64 && (await crypto.subtle.verify('HMAC', key, Uint8Array.fromBase64(base64), signed)))
       return parseWebhook(text) as Webhook<Event>;
   }
   return refuse('its signature does not match; check the secret, and pass the body unchanged');

@@ -1,7 +1,7 @@
 /** Tests lumesh-client's WebSocket through the manual's nginx, while real nodes restart. */
 import { Lumesh } from 'lumesh-client';
 import t from 'tap';
-import { NO_WEBSOCKET, stopWallClock, watchSockets } from '../../clients/sockets.js';
+import { stopWallClock, watchSockets } from '../../clients/sockets.js';
 import { DurableCluster } from '../../processes/durable-cluster.js';
 import { temporaryDirectory } from '../../support/directories.js';
 import { missing } from '../../support/missing.js';
@@ -45,7 +45,7 @@ async function socketCallsOf({ addresses }): Promise<number> {
   return Number(/api_requests_total\{.*"websocket".*\} (\d+)/.exec(metrics)?.[1] ?? 0);
 }
 
-t.test('lumesh-client with ws:// behind nginx', { skip: NO_WEBSOCKET || missing('nginx', '-v') }, async (t) => {
+t.test('lumesh-client with ws:// behind nginx', { skip: missing('nginx', '-v') }, async (t) => {
   const cluster = new DurableCluster(t);
   const [nodes, ports] = [await cluster.add(3), await claimPorts(3)];
   nodes.forEach((node, i) => (node.flags = [...node.flags, `api.port=${ports[i]}`]));

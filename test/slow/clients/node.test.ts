@@ -2,13 +2,13 @@
 import t from 'tap';
 import { JAVASCRIPT_DRIVER } from '../../clients/driver.js';
 import { overSocket, runScenarios } from '../../clients/scenarios.js';
-import { checkScriptExits, NO_WEBSOCKET } from '../../clients/sockets.js';
+import { checkScriptExits } from '../../clients/sockets.js';
 import { NODE } from '../../support/program.js';
 
 const runtime = { name: 'Node.js', command: [NODE, JAVASCRIPT_DRIVER] };
 
-t.test('lumesh-client', (t) => runScenarios(t, [runtime, overSocket({ ...runtime, skip: NO_WEBSOCKET })]));
+t.test('lumesh-client', (t) => runScenarios(t, [runtime, overSocket(runtime)]));
 
-t.test('lumesh-client with ws://: a script ends although its node is frozen', { skip: NO_WEBSOCKET }, (t) =>
+t.test('lumesh-client with ws://: a script ends although its node is frozen', (t) =>
   checkScriptExits(t, [NODE], { freezesNode: true }),
 );

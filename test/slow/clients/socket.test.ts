@@ -4,7 +4,7 @@ import { connect, createServer } from 'node:net';
 import { inspect } from 'node:util';
 import { Lumesh } from 'lumesh-client';
 import t from 'tap';
-import { NO_WEBSOCKET, stopWallClock, watchSockets } from '../../clients/sockets.js';
+import { stopWallClock, watchSockets } from '../../clients/sockets.js';
 import { loadSettings } from '../../node/cluster.js';
 import { advanceUntil, startNodeWithClock } from '../../support/manual-clock.js';
 import { until } from '../../support/until.js';
@@ -52,7 +52,7 @@ function rewriteResponses(socket: WebSocket, rewrite: (text: string) => string):
 const rewordErrors = (text: string) => text.replace(/"message":"[^"]*"/g, '"message":"other words"');
 
 function test(title: string, run, api = {}) {
-  t.test(`lumesh-client with ws://: ${title}`, { skip: NO_WEBSOCKET }, async (t) => {
+  t.test(`lumesh-client with ws://: ${title}`, async (t) => {
     const { node, clock } = await startNodeWithClock(t, settingsWith(LOGIN.password, api));
     const relay = await startRelay(t, node.addresses.api);
     const client = new Lumesh({ url: relay.url, ...LOGIN, attemptTimeoutSeconds: 100, timeoutSeconds: 100 });
@@ -75,7 +75,7 @@ t.test('lumesh-client with ws://: the constructor explains what it cannot use, w
   t.throws(() => new Lumesh({ url: `${url}?password=secret` }), /but is "ws:\/\/127.0.0.1:1\?…"$/);
   const original = globalThis.WebSocket;
   globalThis.WebSocket = undefined;
-  t.throws(() => new Lumesh({ url }), /needs the WebSocket of Node.js 22.4/);
+  t.throws(() => new Lumesh({ url }), /needs the WebSocket of Node.js 26/);
   globalThis.WebSocket = original;
 });
 

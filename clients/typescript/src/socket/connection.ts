@@ -81,8 +81,6 @@ export class Connection {
       this.usedAt = Date.now();
     };
     webSocket.onmessage = ({ data }) => this.receive(data);
-    // Node.js 22 reports a failed handshake without a close event.
-    webSocket.onerror = () => this.end('lost', 'failed');
     webSocket.onclose = ({ code, reason }) =>
       this.end(code === 1012 && reason === 'draining' ? 'drained' : 'lost', `was closed with code ${code}`);
   }

@@ -9,10 +9,8 @@ import type { HeaderValues } from '../exchange.js';
 import { routeTo } from '../node-http.js';
 import { createWebSocket, type Link } from './link.js';
 
-/** The callbacks of undici's `Dispatcher.dispatch`. Node.js 26 has the last two instead of the first two. */
+/** The callbacks of undici's `Dispatcher.dispatch`. A replacement for the global WebSocket may lack them. */
 interface DispatchHandler {
-  onUpgrade?(status: number, rawHeaders: Buffer[], socket: Socket): void;
-  onError?(error: Error): void;
   onRequestUpgrade?(controller: object, status: number, headers: IncomingHttpHeaders, socket: Socket): void;
   onResponseError?(controller: object, error: Error): void;
 }
@@ -28,7 +26,7 @@ export function openInNode(url: URL, headers: HeaderValues): Link {
   function dispatch(options: { path: string; headers: HeaderValues }, handler: DispatchHandler): boolean {
     request = http.request({ ...route, path: options.path, headers: { ...options.headers, ...UPGRADE } });
     request.on('socket', (assigned) => assigned.unref());
-    request.on('error', (error) => (handler.onError ? handler.onError(error) : handler.onResponseError?.({}, error)));
+    request.on('error', (error) => handler.onResponseError?.({}, error));
     request.on('response', ({ statusCode }) => {
       refusalStatus = statusCode;
       request?.destroy(new Error('the upgrade was refused'));
@@ -41,8 +39,7 @@ export function openInNode(url: URL, headers: HeaderValues): Link {
         .on('error', () => {});
       if (unread.length > 0) socket.unshift(unread);
       const rawHeaders = response.rawHeaders.map((text) => Buffer.from(text, 'latin1'));
-      if (handler.onUpgrade) handler.onUpgrade(101, rawHeaders, socket);
-      else handler.onRequestUpgrade?.({ rawHeaders }, 101, response.headers, socket);
+      handler.onRequestUpgrade?.({ rawHeaders }, 101, response.headers, socket);
     });
     request.end();
     return true;

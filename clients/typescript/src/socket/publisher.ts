@@ -24,7 +24,7 @@ export function createSocketPost(url: string, headers: HeaderValues, customFetch
   if (customFetch) throw new TypeError(`a ws:// or wss:// address cannot use the option "fetch"; ${advice}`);
   const open = findOpener();
   if (open === null)
-    throw new TypeError(`a ws:// or wss:// address needs the WebSocket of Node.js 22.4, Deno 2.6 or Bun; ${advice}`);
+    throw new TypeError(`a ws:// or wss:// address needs the WebSocket of Node.js 26, Deno 2.6 or Bun; ${advice}`);
   const { 'content-type': _, ...login } = headers;
   const publisher = new SocketPublisher(url, () => open(new URL(`${url}/ws/v2?calls=independent`), login));
   const post = createPost(url, headers, undefined);

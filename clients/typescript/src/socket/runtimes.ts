@@ -20,7 +20,7 @@ export function findOpener(): OpenLink | null {
   if (typeof WebSocket !== 'function' || IS_WORKERD) return null;
   if ('Bun' in globalThis) return openInBun;
   if ('Deno' in globalThis) return isAtLeast(Deno.version.deno, '2.6') ? openInDeno : null;
-  return isAtLeast(globalThis.process?.versions?.node, '22.4') ? openInNode : null;
+  return isAtLeast(globalThis.process?.versions?.node, '26') ? openInNode : null;
 }
 
 function openInBun(url: URL, headers: HeaderValues): Link {
