@@ -320,20 +320,23 @@ t.test('Server API: methods, batches and authorization work over gRPC', async (t
 const run = promisify(execFile);
 const PYTHON = `
 import sys
-from cent import *
-client = Client(sys.argv[1], sys.argv[2])
-client.subscribe(SubscribeRequest(user="ann", channel="py"))
-client.publish(PublishRequest(channel="py", data={"from": "pycent"}))
-replies = client.batch(BatchRequest(requests=[PublishRequest(channel="stored.py", data=1), PublishRequest(channel="stored.py", data=2)])).replies
-assert [reply.offset for reply in replies] == [1, 2]
-assert [one.data for one in client.history(HistoryRequest(channel="stored.py", limit=9)).publications] == [1, 2]
-client.history_remove(HistoryRemoveRequest(channel="stored.py"))
-assert client.history(HistoryRequest(channel="stored.py", limit=9)).publications == []
-assert client.channels(ChannelsRequest()).channels["py"].num_clients == 1
-assert len(client.info(InfoRequest()).nodes) == 2
-try: client.publish(PublishRequest(channel="a b", data=1))
-except CentApiResponseError as error: assert error.code == 107
-client.disconnect(DisconnectRequest(user="ann"))
+from cent import ApiError, Client
+client = Client(sys.argv[1], api_key=sys.argv[2])
+client.subscribe(user="ann", channel="py")
+client.publish(channel="py", data={"from": "pycent"})
+batch = client.new_batch()
+replies = [batch.publish(channel="stored.py", data=data) for data in (1, 2)]
+batch.send()
+assert [reply.result().offset for reply in replies] == [1, 2]
+assert [one.data for one in client.history(channel="stored.py", limit=9).publications] == [1, 2]
+client.history_remove(channel="stored.py")
+assert client.history(channel="stored.py", limit=9).publications == []
+assert client.channels().channels["py"].num_clients == 1
+assert len(client.info().nodes) == 2
+try: client.publish(channel="a b", data=1)
+except ApiError as error: assert error.code == 107
+else: sys.exit("an invalid channel was accepted")
+client.disconnect(user="ann")
 print("done")
 `;
 
