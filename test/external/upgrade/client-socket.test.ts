@@ -1,11 +1,11 @@
 /** Tests lumesh-client's WebSocket against a node of the previous release. */
 import { Lumesh } from 'lumesh-client';
 import t from 'tap';
-import { NO_WEBSOCKET, stopWallClock, watchSockets } from '../../clients/sockets.js';
+import { stopWallClock, watchSockets } from '../../clients/sockets.js';
 import { DurableCluster } from '../../processes/durable-cluster.js';
 import { baselineMissing, buildBaseline } from './baseline.js';
 
-t.test('lumesh-client with ws://: publishes to the baseline', { skip: NO_WEBSOCKET || baselineMissing }, async (t) => {
+t.test('lumesh-client with ws://: publishes to the baseline', { skip: baselineMissing }, async (t) => {
   const users = 'access.users=[{username: shop, password: only-for-this-test}]';
   const cluster = new DurableCluster(t, ['storage.bootstrap=1', 'api.connectionRequestsPerSecond=10', users]);
   const [node] = await cluster.add(1);
