@@ -1,5 +1,5 @@
 module lumesh.example/client
 
-go 1.21
+go 1.27
 
-require github.com/coder/websocket v1.8.12
+require github.com/coder/websocket v1.8.17

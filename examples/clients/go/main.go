@@ -5,7 +5,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/base64"
-	"encoding/json"
+	"encoding/json/v2"
 	"fmt"
 	"io"
 	"net/http"
@@ -51,7 +51,10 @@ func authHeader() http.Header {
 }
 
 func overHTTP(ctx context.Context, api string, params Params) (counts Counts, err error) {
-	body, _ := json.Marshal(params)
+	body, err := json.Marshal(params)
+	if err != nil {
+		return counts, err
+	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, api+"/v2/publish", bytes.NewReader(body))
 	if err != nil {
 		return counts, err
@@ -67,7 +70,7 @@ func overHTTP(ctx context.Context, api string, params Params) (counts Counts, er
 		text, _ := io.ReadAll(response.Body)
 		return counts, fmt.Errorf("publish failed: %s", text)
 	}
-	err = json.NewDecoder(response.Body).Decode(&counts)
+	err = json.UnmarshalRead(response.Body, &counts)
 	return counts, err
 }
 

@@ -44,12 +44,12 @@ func main() {
 	expect("message", must(shard.ReceiveMessage(ctx)).Payload, "yo")
 	expect("subscribers", must(two.PubSubNumSub(ctx, "go.1", "none").Result()), map[string]int64{"go.1": 1, "none": 0})
 	must(two.Pipelined(ctx, func(pipe redis.Pipeliner) error {
-		for i := 0; i < 100; i++ {
+		for i := range 100 {
 			pipe.Publish(ctx, "go.2", i)
 		}
 		return nil
 	}))
-	for i := 0; i < 100; i++ {
+	for i := range 100 {
 		expect("message", must(heard.ReceiveMessage(ctx)).Payload, i)
 	}
 	if err := two.Set(ctx, "a", "b", 0).Err(); err == nil {

@@ -1,7 +1,8 @@
 module shop
 
-go 1.21
+go 1.27
 
-require github.com/golang-jwt/jwt/v5 v5.3.0
-
-require gopkg.in/validator.v2 v2.0.1
+require (
+	github.com/golang-jwt/jwt/v5 v5.5.0
+	gopkg.in/validator.v2 v2.0.1
+)
