@@ -5,6 +5,9 @@
   <groupId>lumesh</groupId>
   <artifactId>mobile-guide</artifactId>
   <version>1</version>
+  <properties>
+    <maven.compiler.release>25</maven.compiler.release>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>io.github.centrifugal</groupId>
@@ -14,7 +17,7 @@
     <dependency>
       <groupId>org.json</groupId>
       <artifactId>json</artifactId>
-      <version>20250517</version>
+      <version>20261213</version>
     </dependency>
   </dependencies>
 </project>

@@ -1,3 +1,5 @@
+import module java.base;
+
 import com.pusher.client.PusherOptions;
 import com.pusher.client.channel.PresenceChannel;
 import com.pusher.client.channel.PresenceChannelEventListener;
@@ -9,18 +11,13 @@ import com.pusher.rest.Pusher;
 import com.pusher.rest.data.Event;
 import com.pusher.rest.data.PresenceUser;
 import com.pusher.rest.data.Result;
-import java.util.List;
-import java.util.Map;
-import java.util.Set;
-import java.util.concurrent.BlockingQueue;
-import java.util.concurrent.LinkedBlockingQueue;
 
 /** Uses Pusher's Java SDK and client against a local node, and prints one line for each result. */
 public class Check implements PresenceChannelEventListener, ConnectionEventListener {
   private final BlockingQueue<String> seen = new LinkedBlockingQueue<>();
 
   /** The arguments are the port, the app's ID, key and secret, and the key, signature and body of a webhook request. */
-  public static void main(String[] args) throws Exception {
+  void main(String[] args) throws Exception {
     Pusher sdk = new Pusher(args[1], args[2], args[3]);
     sdk.setHost("127.0.0.1:" + args[0]);
     sdk.setEncrypted(false);
@@ -30,27 +27,26 @@ public class Check implements PresenceChannelEventListener, ConnectionEventListe
         ? sdk.authenticate(socketId, channel, new PresenceUser(7, Map.of("name", "Ann")))
         : sdk.authenticate(socketId, "private-other"));
     var client = new com.pusher.client.Pusher(args[2], options);
-    Check check = new Check();
-    client.connect(check);
+    client.connect(this);
 
-    PresenceChannel room = client.subscribePresence("presence-java", check, "greeting");
-    System.out.println(check.seen.take() + " as " + room.getMe().getId());
+    PresenceChannel room = client.subscribePresence("presence-java", this, "greeting");
+    IO.println(seen.take() + " as " + room.getMe().getId());
     print(sdk.trigger("presence-java", "greeting", "excluded", client.getConnection().getSocketId()));
     print(sdk.trigger(List.of("presence-java", "other"), "greeting", Map.of("n", 1)));
-    System.out.println(check.seen.take());
+    IO.println(seen.take());
     print(sdk.trigger(List.of(new Event("presence-java", "greeting", 2))));
-    System.out.println(check.seen.take());
+    IO.println(seen.take());
     print(sdk.get("/channels", Map.of("filter_by_prefix", "presence-java", "info", "user_count")));
     print(sdk.get("/channels/presence-java", Map.of("info", "user_count,subscription_count")));
     print(sdk.get("/channels/presence-java/users"));
-    client.subscribePrivate("private-java", check);
-    System.out.println(check.seen.take());
-    System.out.println(sdk.validateWebhookSignature(args[4], args[5], args[6]));
+    client.subscribePrivate("private-java", this);
+    IO.println(seen.take());
+    IO.println(sdk.validateWebhookSignature(args[4], args[5], args[6]));
     System.exit(0);
   }
 
   private static void print(Result result) {
-    System.out.println(result.getStatus() + " " + result.getMessage());
+    IO.println(result.getStatus() + " " + result.getMessage());
   }
 
   public void onSubscriptionSucceeded(String channel) { seen.add("subscribed to " + channel); }

@@ -18,7 +18,7 @@ const CACHE = resolve('node_modules/.cache/openapi-generator');
 const GENERATOR = 'openapi-generator-cli.jar';
 const PASSWORD = 'guide-password-never-use-in-production';
 const TOKEN_SECRET = 'a token secret of more than thirty-two bytes';
-const JVM = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-Dfile.encoding=UTF-8'];
+const JVM = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-Dstdin.encoding=UTF-8', '-Dstdout.encoding=UTF-8'];
 const CLASSES = ['-cp', `${CACHE}/jars/*:classes`];
 
 interface Language {

@@ -1,10 +1,16 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Lists the libraries of the generated Java client and of docs/guides/other-languages.md. -->
+<!--
+  Lists the libraries of the generated Java client and of docs/guides/other-languages.md. Except for java-jwt, the versions
+  are those of the pom.xml that OpenAPI Generator writes, because a reader of the guide gets them.
+-->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>lumesh</groupId>
   <artifactId>generated-client</artifactId>
   <version>1</version>
+  <properties>
+    <maven.compiler.release>25</maven.compiler.release>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>com.google.code.findbugs</groupId>
@@ -39,7 +45,7 @@
     <dependency>
       <groupId>com.auth0</groupId>
       <artifactId>java-jwt</artifactId>
-      <version>4.5.0</version>
+      <version>4.6.2</version>
     </dependency>
   </dependencies>
 </project>
