@@ -1,4 +1,4 @@
-/** Slows down the disk of one server process. It needs a C compiler, but no privileges. */
+/** Slows down the disk of one server process. It needs a C23 compiler, but no privileges. */
 import { spawnSync } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,6 +12,7 @@ export function createSlowDisk(delayMs) {
   const folder = temporaryFolder();
   const [library, marker] = [join(folder, 'slow-sync.so'), join(folder, 'slow')];
   const { status, error, stderr } = spawnSync('cc', [
+    '-std=c23',
     '-shared',
     '-fPIC',
     `-DDELAY_MS=${delayMs}`,

@@ -1,4 +1,5 @@
 /* Preloaded into a server, this delays every sync by DELAY_MS while the file that SLOW_SYNC_FILE names exists. */
+#define _DEFAULT_SOURCE /* Declares syscall and usleep, which are not part of ISO C. */
 #include <stdlib.h>
 #include <sys/syscall.h>
 #include <unistd.h>
