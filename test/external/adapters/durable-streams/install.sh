@@ -6,8 +6,8 @@ cd "$(dirname "$0")/../../../.."
 install() {
   mkdir -p "node_modules/.cache/$2"
   cp "$1" "node_modules/.cache/$2/package.json"
-  npm install --prefix "node_modules/.cache/$2" --no-audit --no-fund --ignore-scripts $3
+  npm install --prefix "node_modules/.cache/$2" --no-audit --no-fund --ignore-scripts
 }
-# npm 10 crashes when it resolves the peer dependencies of Vite 8, so packages.json lists the one peer that is needed.
-install test/external/adapters/durable-streams/packages.json durable-streams --legacy-peer-deps
+# packages.json has AI SDK 6, because @durable-streams/aisdk-transport does not accept version 7.
+install test/external/adapters/durable-streams/packages.json durable-streams
 install examples/ai-chat/package.json ai-chat

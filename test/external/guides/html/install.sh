@@ -8,4 +8,4 @@ npm install --prefix $folder --no-audit --no-fund --ignore-scripts --save-exact 
 # Datastar's npm package ends with a beta that has other event names. This wheel contains Datastar 1.0.1, with two patches that do
 # not concern requests. None of its Python code runs.
 python3 -m pip install -q --disable-pip-version-check --upgrade --target $folder/python \
-  --no-deps --only-binary :all: --python-version 3.12 --ignore-requires-python starhtml==0.7.0
+  --no-deps --only-binary :all: starhtml==0.7.0
