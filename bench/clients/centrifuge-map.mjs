@@ -46,7 +46,7 @@ export class MapSubscriber {
   async subscribe(channel, limit) {
     const base = { channel, type: 1, flag: CHANNEL_COMPACTION, limit };
     let position = null;
-    for (let request = { ...base, phase: STATE }; ; ) {
+    for (let request = { ...base, phase: STATE }; ;) {
       const reply = await this.#call('subscribe', request);
       if (!reply.includes('"phase"')) return;
       const { phase, cursor, offset, epoch } = JSON.parse(reply).subscribe;

@@ -17,7 +17,7 @@ export function subscribeCentrifuge(client, channels) {
     client.onFrame = (_client, buffer, from, end) => {
       if (end - from === 2) return client.write(PONG);
       // A frame contains one or more publications, one per line.
-      for (let at = from; at < end; ) {
+      for (let at = from; at < end;) {
         const start = at + head;
         let over = start;
         while (buffer[over] !== QUOTE) over++;

@@ -33,7 +33,7 @@ export function publishRequest(channel, data) {
 
 /** Returns the error message of a PublishReply, or null. */
 export function errorOf(reply) {
-  for (let at = 0; at < reply.length; ) {
+  for (let at = 0; at < reply.length;) {
     const tag = reply[at++];
     let value = 0;
     for (let shift = 0; ; shift += 7) {

@@ -112,7 +112,7 @@ async function fill(store, channels, rule) {
   let room = MESSAGES_PER_BATCH;
   for (const [channel, messages] of channels) {
     const stored = store.open(channel);
-    for (let last = 0; last < messages; ) {
+    for (let last = 0; last < messages;) {
       const count = Math.min(room, messages - last);
       const operations = attachmentOf ? [{ kind: 'attach', ...attachmentOf(channel) }] : [];
       for (let done = 0, length = 0; done < count; done += length) {

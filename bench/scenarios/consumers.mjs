@@ -24,7 +24,7 @@ async function drain(system, consumer) {
     workers.map(async (worker) => {
       while (unclaimed > 0) {
         unclaimed -= BATCH;
-        for (let left = BATCH; left > 0; ) {
+        for (let left = BATCH; left > 0;) {
           const batch = await worker.pull(left);
           await worker.ack(batch);
           left -= batch.length;

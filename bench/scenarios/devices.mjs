@@ -145,7 +145,7 @@ async function soak(workload) {
   const heaps = [];
   let seconds = 0;
   await workload.withTraffic(async () => {
-    for (const end = performance.now() + SOAK_SECONDS * 1000; performance.now() < end; ) {
+    for (const end = performance.now() + SOAK_SECONDS * 1000; performance.now() < end;) {
       const node = 1 + (heaps.length % 2);
       seconds = Math.max(seconds, await workload.stopNode(node, 'SIGKILL'));
       await workload.startNode(node);

@@ -44,7 +44,7 @@ function writerOf(system, agent) {
 async function cpuPer({ servers }, step, warmUpMs = WARM_UP_MS) {
   const repeat = async (ms) => {
     let count = 0;
-    for (const end = performance.now() + ms; performance.now() < end; ) count += await step();
+    for (const end = performance.now() + ms; performance.now() < end;) count += await step();
     await untilIdle(servers);
     return count;
   };

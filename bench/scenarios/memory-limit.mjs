@@ -70,7 +70,7 @@ class Clients {
 
   /** Adds clients until there are `count`, or until the nodes have refused all of them for three seconds. */
   async growTo(count, { nodes = 1, channel, batch = BATCH } = {}) {
-    for (let refusals = 0; this.open.size < count && refusals < 6; ) {
+    for (let refusals = 0; this.open.size < count && refusals < 6;) {
       const before = this.open.size;
       const length = Math.min(batch, count - before);
       await Promise.all(Array.from({ length }, (_, i) => this.add(i % nodes, channel)));

@@ -59,7 +59,7 @@ async function recover(load, rate) {
 
 /** Waits until every request has ended, and the servers have also finished those whose callers have left. */
 async function untilIdle(load, servers) {
-  for (let idleSeconds = 0; idleSeconds < duration(IDLE_SECONDS); ) {
+  for (let idleSeconds = 0; idleSeconds < duration(IDLE_SECONDS);) {
     const before = cpuOf(servers);
     await sleep(1000);
     const isIdle = quick || cpuOf(servers) - before < (servers.length * CORES * 1e6) / 2;

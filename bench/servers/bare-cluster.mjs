@@ -100,7 +100,7 @@ class Peer {
   #receive(batch) {
     if (batch[0] === COUNTS) return this.#complete(batch);
     const counts = [COUNTS];
-    for (let at = 1; at < batch.length; ) {
+    for (let at = 1; at < batch.length;) {
       const [nameEnd, size] = [at + 3 + batch[at], batch.readUInt16LE(at + 1)];
       const name = batch.toString('latin1', at + 3, nameEnd);
       at = nameEnd + size;

@@ -131,7 +131,7 @@ class Peer {
   }
 
   #receive(batch) {
-    for (let at = 0; at < batch.length; ) {
+    for (let at = 0; at < batch.length;) {
       const [kind, first, second] = [batch[at], batch.readUInt32LE(at + 1), batch.readUInt32LE(at + 5)];
       const data = batch.subarray(at + HEADER_BYTES, at + HEADER_BYTES + batch.readUInt16LE(at + 9));
       at += HEADER_BYTES + data.length;

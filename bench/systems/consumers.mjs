@@ -58,7 +58,7 @@ export async function jetStreamPool({ ports }, consumer, workers) {
 async function openJetStreamWorker(port, consumer, inbox) {
   const socket = connect({ port, host: '127.0.0.1', noDelay: true }).setEncoding('latin1');
   socket.write(`CONNECT {"verbose":false,"pedantic":false,"headers":false}\r\nSUB ${inbox} 1\r\nPING\r\n`);
-  for (let text = ''; !text.includes('PONG'); ) [text] = await once(socket, 'data');
+  for (let text = ''; !text.includes('PONG');) [text] = await once(socket, 'data');
   let input = '';
   let expected = { count: 0, subjects: [], resolve: () => {} };
   // The payloads have no line breaks, and each follows a line `MSG subject sid [reply] length`.

@@ -146,7 +146,7 @@ export class Room {
   /** Pages backward through a room whose messages never expire. */
   async checkHistory() {
     const positions = [];
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       const { messages } = await this.cluster.api.call('history', { channel: this.channel, before: positions[0] });
       positions.unshift(...messages.map(({ position }) => position));
       isDone = messages.length === 0;

@@ -47,13 +47,7 @@ export interface NodeContext {
 
 /** How a listener authenticates clients, for the startup log. `script` means that the listener's own script decides. */
 export type AccessMode =
-  | 'token'
-  | 'token or anonymous'
-  | 'connect proxy'
-  | 'app signature'
-  | 'stream rules'
-  | 'script'
-  | 'anonymous';
+  'token' | 'token or anonymous' | 'connect proxy' | 'app signature' | 'stream rules' | 'script' | 'anonymous';
 
 /** A value of `servers[].protocol`. */
 export interface ClientProtocol {

@@ -215,8 +215,7 @@ export interface Resolver {
 }
 /** At least one address, without duplicates, or an error code such as `ENOTFOUND`. */
 export type Resolution =
-  | { readonly ok: true; readonly addresses: readonly string[] }
-  | { readonly ok: false; readonly why: string };
+  { readonly ok: true; readonly addresses: readonly string[] } | { readonly ok: false; readonly why: string };
 
 /**
  * The structured fields of a log line, as plain values. A line with an `event` field is also retained in the event log.

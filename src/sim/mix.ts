@@ -16,8 +16,7 @@ import { drawSwarm, type Swarm } from './scenario/swarm.js';
 import { SeededRandom } from './world/random.js';
 
 export type Mix =
-  | { readonly kind: 'memory'; readonly swarm: Swarm }
-  | { readonly kind: 'durable'; readonly scenario: DurableScenario };
+  { readonly kind: 'memory'; readonly swarm: Swarm } | { readonly kind: 'durable'; readonly scenario: DurableScenario };
 
 /** A run of `large` takes as long as hundreds of others. Churn is listed again because it finds the most bugs. */
 const MEMORY_PROFILES: readonly Profile[] = [

@@ -58,7 +58,7 @@ export function runSim(options: SimOptions, print: Print): SimEnd {
   if (options.seed !== undefined) return replay(options.seed, choice, without, print);
   const totals = { publishes: 0, pairs: 0, reported: 0, ms: 0, steps: 0, recovered: 0, notRecovered: 0 };
   const coverage = new Map<string, number>();
-  for (let done = 0; done < options.seeds; ) {
+  for (let done = 0; done < options.seeds;) {
     const seed = from + done;
     const outcome = runSeed(seed, choice, without);
     if (outcome.violations.length > 0) return replay(seed, choice, without, print);

@@ -48,7 +48,7 @@ if (usesSocket) {
 /** Publishes until the socket is open. It stops at an error, because some scenarios have no node or no password. */
 async function openSocket() {
   try {
-    for (const before = socketPublishes; socketPublishes === before; )
+    for (const before = socketPublishes; socketPublishes === before;)
       await lumesh.publish('campaign.warm-up', '', { idempotencyKey: 'warm-up' });
   } catch (error) {
     if (!(error instanceof library.LumeshError)) throw error;

@@ -10,9 +10,7 @@ import { WebSocket, WebSocketServer } from 'ws';
 
 /** `reset` and `hang` lose the response of an executed call. The others replace the call. */
 export type Fault =
-  | 'reset'
-  | 'hang'
-  | { readonly status: number; readonly body: string; readonly headers?: Record<string, string> };
+  'reset' | 'hang' | { readonly status: number; readonly body: string; readonly headers?: Record<string, string> };
 
 /** Applies faults to the calls on a WebSocket. A proxy cannot send its own error page there, so it disconnects instead. */
 function relay(client: WebSocket, node: WebSocket, intercept): void {

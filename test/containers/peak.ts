@@ -67,7 +67,7 @@ export async function runPeak(password: string, createClient: () => Centrifuge) 
     if (channel !== ROOM) pushes.push(data);
   };
   const calls: Promise<void>[] = [];
-  for (const end = Date.now() + SECONDS * 1000; Date.now() < end; ) {
+  for (const end = Date.now() + SECONDS * 1000; Date.now() < end;) {
     const step = pause(100);
     for (let i = 0; i < PER_SECOND / 10; i++) calls.push(publish(counts.offered++));
     await step;

@@ -8,7 +8,7 @@ export function testClock() {
   const clock = new SkewedClock(time, host, 1, 0);
   const pass = (ms: number): void => {
     clock.endTurn();
-    for (const end = time.now + ms; time.step(end); );
+    for (const end = time.now + ms; time.step(end););
   };
   /** Blocks the event loop for `ms`. `input` arrives just before the end, after the timers that were due meanwhile. */
   const stall = (ms: number, input: () => void): void => {

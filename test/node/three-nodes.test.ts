@@ -104,7 +104,7 @@ t.test('Cluster: a disconnected client counts as neither a success nor a failure
   client.close();
   await client.closed;
   // The node processes the close asynchronously, so poll until its connection count is zero.
-  for (let open = 1; open > 0; ) open = await connections(1);
+  for (let open = 1; open > 0;) open = await connections(1);
   t.equal(await post(nodes[0], '/v1/mesh/publish', { c: 'gone', d: 'x' }), '{"E":null,"r":{"s":1,"f":0}}');
   other.close();
 });

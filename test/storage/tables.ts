@@ -38,7 +38,7 @@ export async function addTables(path: string, tables: readonly (readonly [level:
   await (await openDatabase(path)).close();
   const manifest = join(path, readFileSync(join(path, 'CURRENT'), 'latin1').trim());
   const edit = protobuf.Writer.create();
-  for (const cursor = new Cursor(readLogFile(readFileSync(manifest)).records[0]); cursor.hasMore; ) {
+  for (const cursor = new Cursor(readLogFile(readFileSync(manifest)).records[0]); cursor.hasMore;) {
     // The first record has the name of the comparator (tag 1), compaction pointers (5) and tables (7).
     const tag = cursor.number();
     const level = tag === 1 ? 0 : cursor.number();

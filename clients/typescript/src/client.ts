@@ -109,7 +109,7 @@ export class Lumesh {
   async *messages(channel: string, options: MessagesOptions = {}): AsyncGenerator<api.HistoryMessage & Payload, void> {
     const { since: start = '0', withTimes, signal, timeoutSeconds, ...others } = options;
     checkNoOthers('messages', others);
-    for (let since = start; ; ) {
+    for (let since = start; ;) {
       const page = await this.history(channel, { since, limit: HISTORY_PAGE, withTimes, signal, timeoutSeconds });
       if (!page.recovered) {
         const message = `${channel} does not have all messages after "${since}" (${page.reason}); since: "-1000" reads the last 1000`;

@@ -62,7 +62,7 @@ export async function listChannels(service: AppService, query: URLSearchParams):
   const wanted = parseInfo(query.get('info'));
   requireApplicable(wanted, filter, '; set filter_by_prefix accordingly');
   const counts: (readonly [name: string, subscribers: number])[] = [];
-  for (let cursor: string | null = ''; cursor !== null; ) {
+  for (let cursor: string | null = ''; cursor !== null;) {
     const request = { prefix: app.config.channelPrefix + filter, match: '', cursor, limit: PAGE_SIZE };
     const page: ResultOf<'channels.list'> = await new Promise((resolve, reject) =>
       node.backplane.admin['channels.list'](request, resolve, reject),

@@ -76,7 +76,7 @@ export function isPlain(text: string): boolean {
 
 function escapeBytes(bytes: Buffer): string {
   let name = '';
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const length = characterAt(bytes, at);
     const piece = bytes.subarray(at, at + Math.max(1, length));
     const text = length === 0 ? null : piece.toString();

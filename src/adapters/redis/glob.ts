@@ -105,7 +105,7 @@ function readSet(pattern: Uint8Array, start: number, steps: Step[]): number {
 function coarseOf(steps: readonly Step[]): string {
   if (steps.length === 0) return '%-';
   let coarse = '';
-  for (let at = 0; at < steps.length; ) {
+  for (let at = 0; at < steps.length;) {
     const [text, length] = literalAt(steps, at);
     if (text !== '*') coarse += text;
     else if (!coarse.endsWith('*')) coarse += '*';

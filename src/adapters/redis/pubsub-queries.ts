@@ -19,9 +19,7 @@ type PubSubQuery =
   | { readonly of: 'patterns' };
 
 type PubSubResponse =
-  | { readonly names: readonly string[] }
-  | { readonly counts: readonly number[] }
-  | { readonly error: string };
+  { readonly names: readonly string[] } | { readonly counts: readonly number[] } | { readonly error: string };
 
 /** Receives an error message or the result. */
 export type Done<T> = (error: string | null, result: T) => void;

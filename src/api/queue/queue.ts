@@ -33,8 +33,7 @@ export type QueueLimits = LuaConfig['queue'];
 
 /** `length` is the number of queued values in the topic, including the new one. */
 export type PushOutcome =
-  | { readonly ok: true; readonly length: number }
-  | { readonly ok: false; readonly error: string };
+  { readonly ok: true; readonly length: number } | { readonly ok: false; readonly error: string };
 
 interface Topic {
   readonly items: Fifo<Item>;

@@ -24,7 +24,7 @@ export async function* pagesOf<Name extends ListMethod>(
   method: Name,
   params: object,
 ): AsyncGenerator<ResultOf<Name>> {
-  for (let cursor: string | null = ''; cursor !== null; ) {
+  for (let cursor: string | null = ''; cursor !== null;) {
     const page: ResultOf<Name> = await api.call(method, { ...params, limit: PAGE_SIZE, cursor });
     yield page;
     cursor = (page as ResultOf<ListMethod>).nextCursor;

@@ -31,7 +31,7 @@ export async function rebalance(options: RebalanceOptions, nodes: readonly strin
   // A user who may start a rebalance but not follow it must fail before any client is closed.
   await call(options, '/v2/rebalance.status');
   let status = await call<Rebalance>(options, '/v2/rebalance.start', params);
-  for (let printed = ''; ; ) {
+  for (let printed = ''; ;) {
     const line = options.json ? JSON.stringify(status) : progressOf(status);
     if (line !== printed) print(line);
     printed = line;

@@ -46,7 +46,7 @@ export async function watch(options: WatchOptions, print: Print, note: Print): P
   note(`Tracing ${escapeControlChars(given[0].join(' '))} for ${seconds} s. Press Ctrl+C to stop.`);
   let absent = '';
   let omittedGuesses = 0;
-  for (let after: string | null = ''; after !== null; ) {
+  for (let after: string | null = ''; after !== null;) {
     if (interrupted.signal.aborted) await invoke(options, 'traces.stop', { id });
     const result: TraceResult = await invoke(options, 'traces.read', { id, cursor: after });
     for (const event of result.events) show(event);

@@ -74,7 +74,7 @@ export async function* subscribe(method, params, controller) {
     const response = await request(`/console/${method}`, { ...post(params), signal: controller.signal });
     const reader = response.body.getReader();
     const decoder = new TextDecoder();
-    for (let rest = ''; ; ) {
+    for (let rest = ''; ;) {
       const chunk = await reader.read().catch(() => null);
       if (chunk === null || chunk.done) return;
       clearTimeout(timer);
@@ -92,7 +92,7 @@ export async function* subscribe(method, params, controller) {
 /** Returns the items of all pages of a list. `field` is the name of the list in the method's result. */
 export async function listAll(method, field, params = {}) {
   const items = [];
-  for (let cursor = ''; cursor !== null; ) {
+  for (let cursor = ''; cursor !== null;) {
     const page = await call(method, { ...params, cursor, limit: 1000 });
     items.push(...page[field]);
     cursor = page.nextCursor;

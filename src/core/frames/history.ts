@@ -260,11 +260,5 @@ export interface StreamPosition {
 export type HistoryControlFrame = HistoryRulesFrame | ReplicaState | ReportProgress | ReportRequest;
 /** The data frames that replicate channels in memory. */
 export type ReplicationFrame =
-  | Replicate
-  | ReplicateAck
-  | NotifyOffset
-  | DropReplica
-  | DropReplicaAck
-  | FetchLog
-  | FetchLogResponse;
+  Replicate | ReplicateAck | NotifyOffset | DropReplica | DropReplicaAck | FetchLog | FetchLogResponse;
 export type HistoryDataFrame = Append | Appended | Read | ReadAnswer | StreamPosition | ReplicationFrame | DurableBatch;

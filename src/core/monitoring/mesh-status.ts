@@ -49,13 +49,7 @@ export interface DepartedMember {
 }
 
 export type RouteReason =
-  | 'subscribers here'
-  | 'interest'
-  | 'lease'
-  | 'pattern'
-  | 'other view'
-  | 'no sync mark'
-  | 'no owner answered';
+  'subscribers here' | 'interest' | 'lease' | 'pattern' | 'other view' | 'no sync mark' | 'no owner answered';
 
 /** The recipients of a publish, each with the reason for including it. */
 export type Route = readonly { readonly nodeId: string; readonly why: RouteReason }[];

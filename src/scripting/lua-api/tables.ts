@@ -8,13 +8,7 @@ import { LUA_TYPE, ScriptError, type Stack } from '../vm/stack.js';
 
 /** A value in a result table. A Map becomes a table, and an array becomes a list. */
 export type TableValue =
-  | string
-  | boolean
-  | number
-  | bigint
-  | Buffer
-  | ReadonlyMap<string | number | bigint, TableValue>
-  | TableValue[];
+  string | boolean | number | bigint | Buffer | ReadonlyMap<string | number | bigint, TableValue> | TableValue[];
 
 /** Pushes a value: strings as bytes, bigints as integers, and numbers as floats unless they are keys. */
 export function pushTable(stack: Stack, L: number, value: TableValue): void {

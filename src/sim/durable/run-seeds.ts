@@ -50,7 +50,7 @@ export function runDurableSim(options: SimOptions, print: Print): SimEnd {
   const choice: DurableChoice = { nodes, profile, consumers, streams, maps, forwarding, presence, patterns, erasure };
   if (options.seed !== undefined) return replay(options.seed, choice, without, print);
   const totals = { ms: 0, steps: 0, coverage: new Map<string, number>() };
-  for (let done = 0; done < seeds; ) {
+  for (let done = 0; done < seeds;) {
     const { violations, ms, steps, coverage } = runDurableSeed(from + done, choice, without);
     if (violations.length > 0) return replay(from + done, choice, without, print);
     totals.ms += ms;

@@ -177,7 +177,7 @@ export class LogReader {
     range: OffsetRange,
   ): AsyncIterable<{ from: number; entries: EntryRecord[] }> {
     const last = Math.min(range.to, head.lastOffset);
-    for (let from = Math.max(range.from, head.firstOffset); from <= last; ) {
+    for (let from = Math.max(range.from, head.firstOffset); from <= last;) {
       const hole = head.holes.find((one) => one.from <= from && from <= one.to);
       if (hole !== undefined) from = hole.to + 1;
       else {

@@ -78,7 +78,7 @@ export class BackupFileReader {
 
 async function* partsOf(path: string, file: FileHandle): AsyncGenerator<FilePart, void> {
   try {
-    for (let offset = 0; ; ) {
+    for (let offset = 0; ;) {
       const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(PART_BYTES), 0, PART_BYTES, offset);
       if (bytesRead > 0 || offset === 0) yield { path, offset, data: buffer.subarray(0, bytesRead) };
       if (bytesRead === 0) return;

@@ -130,7 +130,7 @@ export class Sweeper {
 
   /** Reads each page with a new iterator, because an open iterator prevents compactions from freeing space. */
   private async *pages(rangeAfter: (key?: Buffer) => KeyRange): AsyncIterable<StoredRecord[]> {
-    for (let after: Buffer | undefined; !this.committer.isStopped; ) {
+    for (let after: Buffer | undefined; !this.committer.isStopped;) {
       const range = rangeAfter(after);
       const page = await this.reader.queue.run(() => readPage(this.database, range));
       if (page.length === 0) return;
@@ -155,7 +155,7 @@ export class Sweeper {
   private async sweepByLookup(channels: readonly string[]): Promise<string[]> {
     const remaining: string[] = [];
     let prefetched = 0;
-    for (let next = 0; next < channels.length && !this.committer.isStopped; ) {
+    for (let next = 0; next < channels.length && !this.committer.isStopped;) {
       const group: { before: ChannelHandle; keys: Buffer[] }[] = [];
       for (let records = 0, bytes = 0; next < channels.length && records < PAGE.records && bytes < PAGE.bytes; next++) {
         if (next >= prefetched && diskWaits.isSlow()) {

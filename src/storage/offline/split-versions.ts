@@ -63,7 +63,7 @@ export function rewriteVersions(database: Database, versions: readonly StoredVer
 /** Returns the tables of a sorted level whose range includes the key. Only a split gives more than one. */
 function tablesWith(key: Buffer, level: readonly ListedTable[]): ListedTable[] {
   let start = 0;
-  for (let limit = level.length; start < limit; ) {
+  for (let limit = level.length; start < limit;) {
     const middle = (start + limit) >>> 1;
     if (level[middle].largest.compare(key) < 0) start = middle + 1;
     else limit = middle;

@@ -217,7 +217,7 @@ t.test('Map API: reads return one key, pages, the position or the number of keys
   t.strictSame(keysOf(await read(channel, { key: 'absent' })), []);
   t.strictSame(keysOf(await read(channel, { limit: 0 })), []);
   const paged: string[] = [];
-  for (let cursor = ''; cursor !== undefined; ) {
+  for (let cursor = ''; cursor !== undefined;) {
     const page = await read(channel, { limit: 2, cursor });
     paged.push(...keysOf(page));
     cursor = page.cursor;

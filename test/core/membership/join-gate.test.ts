@@ -33,7 +33,7 @@ function createGate(addresses: string[], limits: Partial<JoinGateLimits> = {}) {
     { ...LIMITS, ...limits },
   );
   const pass = (ms: number, step = 250): void => {
-    for (const end = now + ms; now < end; ) {
+    for (const end = now + ms; now < end;) {
       now += step;
       gate.tick();
     }

@@ -26,7 +26,7 @@ await until(async () => (await api('publish', { channel: 'first:disk', data: 1 }
 
 async function listAll(method: string, field: string, params: object) {
   const items = [];
-  for (let cursor = ''; cursor !== null; ) {
+  for (let cursor = ''; cursor !== null;) {
     const page = await api(method, { ...params, cursor });
     t.strictSame(page.warnings, []);
     items.push(...page[field]);

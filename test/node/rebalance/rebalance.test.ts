@@ -6,7 +6,7 @@ import { Client, startMesh, startNode } from '../cluster.js';
 /** Runs a rebalance against a model of a load balancer. `route` returns the index of the node to which a client reconnects. */
 function simulate(initial: number[], route: (turn: number, from: number, counts: number[]) => number | null) {
   const [counts, planner] = [[...initial], new Planner(0.15, 5000)];
-  for (let closed = 0; ; ) {
+  for (let closed = 0; ;) {
     const byNode = new Map(counts.map((count, i) => [`${i}`, count]));
     const step = planner.next(byNode);
     if (step.kind !== 'close') return { ...step, counts, closed, perClient: closed / sumOf(byNode) };

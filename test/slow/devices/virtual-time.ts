@@ -106,7 +106,7 @@ export class VirtualTime {
   }
 
   async pass(ms: number): Promise<void> {
-    for (const end = this.now + ms; this.now < end; ) await this.step();
+    for (const end = this.now + ms; this.now < end;) await this.step();
   }
 
   /** Advances the time until the condition is true, and throws if that takes longer than `maxMs`. */

@@ -35,7 +35,7 @@ export function createDelta(source: Uint8Array, target: Uint8Array): Uint8Array 
   };
   command(target.length, '\n');
   let shift = 0;
-  for (let at = 0, hash = 0; at + BLOCK <= target.length; ) {
+  for (let at = 0, hash = 0; at + BLOCK <= target.length;) {
     hash = at === covered ? hashOf(target, at) : roll(hash, target[at - 1], target[at + BLOCK - 1]);
     let from = at + shift;
     let count = commonLength(source, from, target, at);

@@ -101,17 +101,7 @@ export interface EmulationRequest {
  * `position` an offset with an epoch. `uint64` is read as a bigint.
  */
 export type Kind =
-  | 'text'
-  | 'number'
-  | 'count'
-  | 'uint64'
-  | 'flag'
-  | 'payload'
-  | 'list'
-  | 'texts'
-  | 'subs'
-  | 'position'
-  | 'object';
+  'text' | 'number' | 'count' | 'uint64' | 'flag' | 'payload' | 'list' | 'texts' | 'subs' | 'position' | 'object';
 export type Shape = Readonly<Record<string, Kind>>;
 
 const SUBSCRIBE: Shape = {

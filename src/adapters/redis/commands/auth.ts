@@ -63,7 +63,7 @@ function hello(client: CommandClient, [, version, ...options]: Buffer[], respond
 
 function readOptions(words: readonly string[]): { login?: [string, string]; name?: string } | Line {
   const parsed: { login?: [string, string]; name?: string } = {};
-  for (let i = 0; i < words.length; ) {
+  for (let i = 0; i < words.length;) {
     const option = words[i].toLowerCase();
     if (option === 'auth' && i + 2 < words.length) {
       parsed.login = [words[i + 1], words[i + 2]];

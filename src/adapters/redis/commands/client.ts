@@ -181,7 +181,7 @@ const FILTERS: Readonly<Record<string, (value: string) => Filter | string>> = {
 /** Returns the clients that match all filters, or an error message if a filter is invalid. */
 function filtered(client: CommandClient, args: readonly string[]): CommandClient[] | string {
   let chosen = [...client.context.clients.values()];
-  for (let i = 0; i < args.length; ) {
+  for (let i = 0; i < args.length;) {
     const filter = args[i].toLowerCase();
     if (!Object.hasOwn(FILTERS, filter) || i + 1 >= args.length) return 'ERR syntax error';
     // The ID filter accepts several values.

@@ -11,15 +11,7 @@ const LF = 10;
 const SMALL_NUMBERS = Array.from({ length: 1024 }, (_, number) => Buffer.from(`:${number}\r\n`));
 
 export type Reply =
-  | Line
-  | Push
-  | Verbatim
-  | number
-  | string
-  | Uint8Array
-  | null
-  | readonly Reply[]
-  | ReadonlyMap<string, Reply>;
+  Line | Push | Verbatim | number | string | Uint8Array | null | readonly Reply[] | ReadonlyMap<string, Reply>;
 
 /** A status such as `+OK` or an error such as `-ERR syntax error`. Line breaks are replaced with spaces. */
 export class Line {

@@ -52,7 +52,7 @@ export class BlockAllocator {
   compact(first: number, last: number, end: number): [first: number, last: number] {
     const newFirst = this.moveBelow(first, end);
     let moved = newFirst;
-    for (let block = first; block !== last; ) {
+    for (let block = first; block !== last;) {
       block = this.after(moved);
       const next = this.moveBelow(block, end);
       this.page(moved).links[moved % PAGE_BLOCKS] = next;
@@ -116,7 +116,7 @@ export class BlockAllocator {
 
   /** Frees the blocks of a chain from `first` up to but not including `end`. */
   free(first: number, end: number): void {
-    for (let block = first; block !== end; ) {
+    for (let block = first; block !== end;) {
       const next = this.after(block);
       this.release(block);
       block = next;

@@ -69,7 +69,7 @@ export class BlockCursor {
 
   readBytes(length: number): Uint8Array {
     const data = new Uint8Array(length);
-    for (let done = 0; done < length; ) {
+    for (let done = 0; done < length;) {
       this.settle();
       const { bytes } = this;
       const from = this.start + this.at;
@@ -123,7 +123,7 @@ export class BlockCursor {
   }
 
   writeBytes(data: Uint8Array): void {
-    for (let done = 0; done < data.length; ) {
+    for (let done = 0; done < data.length;) {
       this.makeRoom();
       const { bytes } = this;
       const to = this.start + this.at;

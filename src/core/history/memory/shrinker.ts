@@ -80,7 +80,7 @@ export class Shrinker {
 
   private runLater(pass: Iterator<number, void>): void {
     this.clock.defer(() => {
-      for (let left = SLICE_BYTES; left > 0; ) {
+      for (let left = SLICE_BYTES; left > 0;) {
         const step = pass.next();
         if (step.done) return;
         left -= step.value;

@@ -23,7 +23,7 @@ const MAX_NESTING = 64;
  */
 export function* strSplit(text: Buffer, separator: Buffer): Generator<readonly [from: number, to: number]> {
   if (separator.length === 0) {
-    for (let at = 0; at < text.length; ) {
+    for (let at = 0; at < text.length;) {
       const to = Math.min(text.length, at + Math.max(1, utf8Size(text, at)));
       yield [at, to];
       at = to;

@@ -49,7 +49,7 @@ export function entriesOf(bytes: Buffer, { start, end }: BlockHandle): Iterable<
  * of restart points.
  */
 export function* entriesAt(cursor: Cursor): Iterable<Entry> {
-  for (let key: Buffer = NO_KEY; cursor.hasMore; ) {
+  for (let key: Buffer = NO_KEY; cursor.hasMore;) {
     const { at } = cursor;
     const [shared, unshared, valueBytes] = [cursor.number(), cursor.number(), cursor.number()];
     const [suffix, value] = [cursor.take(unshared), cursor.take(valueBytes)];

@@ -102,7 +102,7 @@ export function logFileOf(record: Buffer): Buffer {
 /** Returns the writes in one record of a write-ahead log. */
 export function versionsOfBatch(batch: Buffer): StoredVersion[] {
   const versions: StoredVersion[] = [];
-  for (const cursor = new Cursor(batch, BATCH_HEADER_BYTES); cursor.hasMore; ) {
+  for (const cursor = new Cursor(batch, BATCH_HEADER_BYTES); cursor.hasMore;) {
     const [type, key] = [cursor.number(), cursor.take()];
     const value = type === PUT ? cursor.take() : null;
     versions.push({ key, sequence: batch.readUIntLE(0, 6) + versions.length, value });

@@ -67,7 +67,7 @@ export async function completeStore({ batch, format }: SnapshotContents, folder:
 }
 
 async function* partsOf(snapshot: RemoteSnapshot, { path, bytes }: SnapshotFile): AsyncIterable<Buffer> {
-  for (let offset = 0; offset < bytes; ) {
+  for (let offset = 0; offset < bytes;) {
     const part = await snapshot.read(path, offset);
     if (part.length === 0) throw new StoreDamage(`${path} has ${offset} bytes instead of ${bytes}`);
     offset += part.length;

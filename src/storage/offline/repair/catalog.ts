@@ -73,7 +73,7 @@ const newBatch = (database: Database) => database.batch();
 
 /** Yields the records of a range. No iterator stays open between two pages. */
 export async function* recordsIn(database: Database, range: KeyRange): AsyncIterable<StoredRecord> {
-  for (let page = await readPage(database, range); page.length > 0; ) {
+  for (let page = await readPage(database, range); page.length > 0;) {
     yield* page;
     page = await readPage(database, { gt: page.at(-1)![0], lt: range.lt });
   }

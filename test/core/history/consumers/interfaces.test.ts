@@ -345,7 +345,7 @@ t.test('Consumers: the pages of the list contain each consumer once', async (t) 
   const { consumers: all } = await library.consumers.list({ limit: 1000 });
   const names = ({ channel, consumer, user }: (typeof all)[number]) => `${channel} ${consumer} ${user}`;
   const paged: string[] = [];
-  for (let after: string | null = ''; after !== null; ) {
+  for (let after: string | null = ''; after !== null;) {
     const page = await library.consumers.list({ limit: 2, after });
     paged.push(...page.consumers.map(names));
     after = page.next;

@@ -48,7 +48,7 @@ t.test('Durable Streams client: survives the loss of the leader and a restart of
 
   // The reader throws after a broken connection, so it resumes from its last offset, as the guide shows.
   const readAll = async (live: string, received: number[]): Promise<void> => {
-    for (let offset = '-1', isClosed = false; !isClosed; ) {
+    for (let offset = '-1', isClosed = false; !isClosed;) {
       const response = await client.stream({ ...common, offset, live });
       await new Promise((resolve) => {
         response.subscribeJson((batch: { items: number[]; offset: string; streamClosed: boolean }) => {

@@ -60,7 +60,7 @@ function indexedBlocks(table: Buffer): Block[] | null {
 
 /** Finds the blocks without the index. Everything from the first unrecognizable byte on counts as one damaged block. */
 function* scannedBlocks(table: Buffer): Iterable<Block> {
-  for (let start = 0; ; ) {
+  for (let start = 0; ;) {
     const cursor = new Cursor(table, start);
     const { length } = [...entriesAt(cursor)];
     const block = blockAt(table, { start, end: cursor.at + 4 * (Math.ceil(length / RESTART_INTERVAL) + 1) });

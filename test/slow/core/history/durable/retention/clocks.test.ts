@@ -23,7 +23,7 @@ function withoutRunningTime(site, downtimeMs) {
 
 for (const downtimeMs of [4 * MINUTE_MS, 2 * HOUR_MS])
   t.test(`Clocks: a store without running time does not count ${downtimeMs} ms of downtime`, async (t) => {
-    const ttlMs = downtimeMs < HOUR_MS ? downtimeMs : HOUR_MS;
+    const ttlMs = Math.min(downtimeMs, HOUR_MS);
     const stage = new DurableStage({ tuning, channels: [{ ...quietScenario().channels[0], ttlMs }] });
     const [leader, other] = stage.replicas;
     stage.publish(leader);
