@@ -70,6 +70,8 @@ export class Hosts {
   /** Deletes the namespaces. Their processes must have exited. */
   close(): void {
     this.names.close();
+    // The kernel deletes a namespace's devices in the background, and the next test reuses this name.
+    if (this.made.has(this.tag)) ip(`link del ${this.tag}`);
     for (const name of this.made) {
       ip(`netns del ${name}`);
       rmSync(`/etc/netns/${name}`, { recursive: true, force: true });
