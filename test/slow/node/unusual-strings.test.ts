@@ -126,8 +126,9 @@ t.test('Unusual strings: a publish through any protocol arrives unchanged or is 
 
   let count = 0;
   const used = new Set<string>();
+  const texts = fc.tuple(odd, odd, fc.option(odd));
   await fc.assert(
-    fc.property(fc.constantFrom(...Object.keys(publishers)), odd, odd, fc.option(odd), async (transport, ...given) => {
+    fc.property(fc.constantFrom(...Object.keys(publishers)), texts, async (transport, given) => {
       // These protocols cannot carry a lone surrogate, or replace it with U+FFFD.
       const asBytes = transport !== 'http' && transport !== 'websocket';
       const [c, d, k] = asBytes ? given.map((text) => text?.toWellFormed()) : given;

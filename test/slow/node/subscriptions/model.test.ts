@@ -155,5 +155,5 @@ for (const [kind, numRuns] of [
         for (const socket of sockets) await socket.exchange({ op: 'unsubscribe', channel });
       }
     });
-    await t.resolves(await fc.assert(property, { numRuns, endOnFailure: true }));
+    await t.resolves(fc.assert(property, { numRuns, endOnFailure: true }));
   });
