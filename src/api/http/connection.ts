@@ -225,10 +225,15 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
     if (this.state !== 'open') return this.release();
     this.socketClosed = true;
     // Collect the bytes that Node.js buffered while the socket was paused.
-    const buffered: Buffer | null = this.socket.read();
+    const buffered = this.readBuffered();
     if (buffered !== null) this.unread = Buffer.concat([this.unread, buffered]);
     this.schedule();
   };
+
+  /** Without a size, `read` would return only the first buffered chunk. */
+  private readBuffered(): Buffer | null {
+    return this.socket.read(this.socket.readableLength);
+  }
 
   private readonly schedule = (): void => {
     if (this.canRead()) this.deps.scheduler.wake(this);
@@ -259,8 +264,8 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
    * of later connections would take effect first.
    */
   private startBody(): void {
-    // A body that arrived after the headers is still in the paused socket's buffer. read() passes it to onData.
-    if (this.socketPaused && this.unread.length === 0) this.socket.read();
+    // A body that arrived after the headers is still in the paused socket's buffer. Reading passes it to onData.
+    if (this.socketPaused && this.unread.length === 0) this.readBuffered();
     if (this.canRead()) this.parseNext();
   }
 

@@ -20,9 +20,9 @@ function setUp(t: Test, headersMs: number[] = [], maxConnections = 100) {
   const seen = { bodies: '', refused: 0 };
   function serve(request: Request): void {
     clock.now += headersMs.shift() ?? 0;
-    request.read((body) => {
+    request.read((body, last) => {
       seen.bodies += body;
-      request.respond({ status: 204, type: '', body: '' });
+      if (last) request.respond({ status: 204, type: '', body: '' });
     });
   }
   const listener = new HttpListener({
@@ -89,6 +89,27 @@ t.test('HttpListener: holds no request back once it is closing', async (t) => {
   await nextIteration();
   t.equal(seen.bodies, 'abcd');
   await closed;
+});
+
+t.test('HttpListener: serves a batch in order if a body arrived in several chunks', async (t) => {
+  const { seen, connect } = setUp(t, [0, 1]);
+  connect(`${HEADERS}a`);
+  const split = connect(request('POST /', ['Content-Length: 2', 'Connection: close']));
+  for (const chunk of 'bc') split.push(chunk);
+  connect(`${HEADERS}d`);
+  await until(() => seen.bodies.length === 4);
+  t.equal(seen.bodies, 'abcd');
+});
+
+t.test('HttpListener: serves every buffered chunk of a connection that is reset', async (t) => {
+  const { seen, connect } = setUp(t);
+  const post = request('POST /', ['Content-Length: 1']);
+  connect(`${HEADERS}a`);
+  const reset = connect(`${post}b`);
+  for (const body of 'cd') reset.push(post + body);
+  reset.destroy(new Error('read ECONNRESET'));
+  await until(() => seen.bodies.length === 4);
+  t.equal(seen.bodies, 'abcd');
 });
 
 t.test('HttpListener: serves a request whose connection is reset while it waits for its batch', async (t) => {
