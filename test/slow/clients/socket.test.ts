@@ -4,6 +4,7 @@ import { connect, createServer } from 'node:net';
 import { inspect } from 'node:util';
 import { Lumesh } from 'lumesh-client';
 import t from 'tap';
+import PackageWebSocket from 'ws';
 import { stopWallClock, watchSockets } from '../../clients/sockets.js';
 import { loadSettings } from '../../node/cluster.js';
 import { advanceUntil, startNodeWithClock } from '../../support/manual-clock.js';
@@ -77,6 +78,26 @@ t.test('lumesh-client with ws://: the constructor explains what it cannot use, w
   globalThis.WebSocket = undefined;
   t.throws(() => new Lumesh({ url }), /needs the WebSocket of Node.js 26/);
   globalThis.WebSocket = original;
+});
+
+test('uses HTTP if the ws package is the global WebSocket and its handshake fails', async (t, { client, relay }) => {
+  const original = globalThis.WebSocket;
+  const sockets = [];
+  globalThis.WebSocket = class extends PackageWebSocket {
+    constructor(url) {
+      super(url);
+      sockets.push(this);
+    }
+  };
+  t.teardown(() => {
+    globalThis.WebSocket = original;
+  });
+  relay.onUpgrade = (socket) => socket.destroy();
+  await until(async () => {
+    await client.publish('news', 1);
+    return sockets[0]?.readyState === PackageWebSocket.CLOSED;
+  });
+  t.match(await client.publish('news', 2), { delivered: 0 });
 });
 
 test('http:// opens no socket', async (t, { relay }) => {

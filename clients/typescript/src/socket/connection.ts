@@ -81,6 +81,8 @@ export class Connection {
       this.usedAt = Date.now();
     };
     webSocket.onmessage = ({ data }) => this.receive(data);
+    // If the ws package has replaced the global WebSocket, an error without a listener would crash the process.
+    webSocket.onerror = () => this.end('lost', 'failed');
     webSocket.onclose = ({ code, reason }) =>
       this.end(code === 1012 && reason === 'draining' ? 'drained' : 'lost', `was closed with code ${code}`);
   }
