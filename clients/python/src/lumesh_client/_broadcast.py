@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from . import api
-from ._codec import OMITTED
+from ._codec import Omitted
 from ._error import LumeshError
 from ._publish import ListCall, content
 from ._transport import Call
@@ -24,7 +24,7 @@ class Broadcast:
     """
 
     def __init__(
-        self, encoder: json.JSONEncoder, channels: Sequence[str], data: Any, key: str | OMITTED | None, **options: Any
+        self, encoder: json.JSONEncoder, channels: Sequence[str], data: Any, key: str | Omitted | None, **options: Any
     ) -> None:
         if isinstance(channels, str):
             raise TypeError("channels must be a list of names; use publish for one channel")

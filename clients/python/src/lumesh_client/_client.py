@@ -10,7 +10,7 @@ from typing import Any, Self
 from . import api
 from ._async_http import AsyncPools
 from ._broadcast import Broadcast
-from ._codec import OMITTED, Params
+from ._codec import OMITTED, Omitted, Params
 from ._error import LumeshError
 from ._handlers import TaskRunner, ThreadRunner
 from ._http import create_endpoints
@@ -38,7 +38,7 @@ class _Client:
         attempt_timeout_seconds: float = 10,
         ssl_context: ssl.SSLContext | None = None,
         max_in_flight: int = 256,
-        proxy: str | OMITTED | None = OMITTED,
+        proxy: str | Omitted | None = OMITTED,
         encoder: Encoder | None = None,
     ) -> None:
         """Creates a client, which connects on its first call.
@@ -98,7 +98,7 @@ class Lumesh(_Client):
         channel: str,
         data: Any,
         *,
-        idempotency_key: str | OMITTED | None = OMITTED,
+        idempotency_key: str | Omitted | None = OMITTED,
         if_position: str | None = None,
         erases: Sequence[str] | None = None,
         edit: bool | None = None,
@@ -129,7 +129,7 @@ class Lumesh(_Client):
         channels: Sequence[str],
         data: Any,
         *,
-        idempotency_key: str | OMITTED | None = OMITTED,
+        idempotency_key: str | Omitted | None = OMITTED,
         as_string: bool | None = None,
         exclude: str | None = None,
         wait: bool | None = None,
@@ -266,7 +266,7 @@ class AsyncLumesh(_Client):
         channel: str,
         data: Any,
         *,
-        idempotency_key: str | OMITTED | None = OMITTED,
+        idempotency_key: str | Omitted | None = OMITTED,
         if_position: str | None = None,
         erases: Sequence[str] | None = None,
         edit: bool | None = None,
@@ -297,7 +297,7 @@ class AsyncLumesh(_Client):
         channels: Sequence[str],
         data: Any,
         *,
-        idempotency_key: str | OMITTED | None = OMITTED,
+        idempotency_key: str | Omitted | None = OMITTED,
         as_string: bool | None = None,
         exclude: str | None = None,
         wait: bool | None = None,

@@ -1,13 +1,20 @@
 """Converts between the API's JSON, which has names in camel case, and data classes with names in snake case."""
 
 import dataclasses
+import enum
 import functools
 import re
 import typing
 from typing import Any, ClassVar
 
-OMITTED = sentinel("OMITTED")
-"""The default of a parameter for which `None` has a meaning of its own."""
+
+class Omitted(enum.Enum):
+    """The default of a parameter for which `None` has a meaning of its own. pydantic cannot validate a `sentinel`."""
+
+    OMITTED = enum.auto()
+
+
+OMITTED = Omitted.OMITTED
 
 
 class Params[ResultT]:

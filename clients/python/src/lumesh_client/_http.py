@@ -14,7 +14,7 @@ from urllib.parse import SplitResult, urlsplit
 
 import certifi
 
-from ._codec import OMITTED
+from ._codec import OMITTED, Omitted
 from ._error import LumeshError
 
 MAX_IDLE_SECONDS = 4
@@ -71,7 +71,7 @@ def create_endpoints(
     *,
     user: str | None,
     password: str | None,
-    proxy: str | OMITTED | None,
+    proxy: str | Omitted | None,
     ssl_context: ssl.SSLContext | None,
 ) -> list[Endpoint]:
     urls = [_check_url(text) for text in ([url] if isinstance(url, str) else url)]
@@ -140,7 +140,7 @@ def _check_url(text: str) -> str:
     return text.rstrip("/")
 
 
-def _proxy_for(url: str, option: str | OMITTED | None) -> str | None:
+def _proxy_for(url: str, option: str | Omitted | None) -> str | None:
     proxy = _environment_proxy(url) if option is OMITTED else option
     if proxy is not None and not _is_http_address(proxy):
         source = "the proxy in the environment" if option is OMITTED else "proxy"

@@ -5,7 +5,7 @@ from dataclasses import KW_ONLY, dataclass
 from typing import Any, Literal, Protocol
 
 from . import api
-from ._codec import OMITTED, Params
+from ._codec import OMITTED, Omitted, Params
 from ._publish import ListCall, content, key_or_random
 from ._transport import Call
 
@@ -23,7 +23,7 @@ class MapSet:
     version: int | None = None
     version_epoch: str | None = None
     if_unchanged_since: str | None = None
-    idempotency_key: str | OMITTED | None = OMITTED
+    idempotency_key: str | Omitted | None = OMITTED
 
 
 @dataclass(frozen=True)
@@ -34,7 +34,7 @@ class MapRemove:
     key: str
     _: KW_ONLY
     if_unchanged_since: str | None = None
-    idempotency_key: str | OMITTED | None = OMITTED
+    idempotency_key: str | Omitted | None = OMITTED
 
 
 class Caller(Protocol):
@@ -98,7 +98,7 @@ class Maps:
         version: int | None = None,
         version_epoch: str | None = None,
         if_unchanged_since: str | None = None,
-        idempotency_key: str | OMITTED | None = OMITTED,
+        idempotency_key: str | Omitted | None = OMITTED,
         timeout_seconds: float | None = None,
     ) -> api.MapSetResult:
         """Sets a key to a string as text, bytes as binary data, or any other value as JSON."""
@@ -122,7 +122,7 @@ class Maps:
         key: str,
         *,
         if_unchanged_since: str | None = None,
-        idempotency_key: str | OMITTED | None = OMITTED,
+        idempotency_key: str | Omitted | None = OMITTED,
         timeout_seconds: float | None = None,
     ) -> api.MapRemoveResult:
         """Removes a key."""
@@ -142,7 +142,7 @@ class Maps:
         return self._run(_batch_call(writes, ordered), timeout_seconds).map_results or []
 
     def clear(
-        self, channel: str, *, idempotency_key: str | OMITTED | None = OMITTED, timeout_seconds: float | None = None
+        self, channel: str, *, idempotency_key: str | Omitted | None = OMITTED, timeout_seconds: float | None = None
     ) -> api.MapClearResult:
         """Removes all keys."""
         params = api.MapClearParams(channel=channel, idempotency_key=key_or_random(idempotency_key))
@@ -176,7 +176,7 @@ class AsyncMaps:
         version: int | None = None,
         version_epoch: str | None = None,
         if_unchanged_since: str | None = None,
-        idempotency_key: str | OMITTED | None = OMITTED,
+        idempotency_key: str | Omitted | None = OMITTED,
         timeout_seconds: float | None = None,
     ) -> api.MapSetResult:
         """Sets a key to a string as text, bytes as binary data, or any other value as JSON."""
@@ -200,7 +200,7 @@ class AsyncMaps:
         key: str,
         *,
         if_unchanged_since: str | None = None,
-        idempotency_key: str | OMITTED | None = OMITTED,
+        idempotency_key: str | Omitted | None = OMITTED,
         timeout_seconds: float | None = None,
     ) -> api.MapRemoveResult:
         """Removes a key."""
@@ -220,7 +220,7 @@ class AsyncMaps:
         return (await self._run(_batch_call(writes, ordered), timeout_seconds)).map_results or []
 
     async def clear(
-        self, channel: str, *, idempotency_key: str | OMITTED | None = OMITTED, timeout_seconds: float | None = None
+        self, channel: str, *, idempotency_key: str | Omitted | None = OMITTED, timeout_seconds: float | None = None
     ) -> api.MapClearResult:
         """Removes all keys."""
         params = api.MapClearParams(channel=channel, idempotency_key=key_or_random(idempotency_key))

@@ -8,7 +8,7 @@ from dataclasses import KW_ONLY, dataclass
 from typing import Any
 
 from . import api
-from ._codec import OMITTED
+from ._codec import OMITTED, Omitted
 from ._error import LumeshError
 from ._response import to_exception
 from ._transport import Call
@@ -21,7 +21,7 @@ class Message:
     channel: str
     data: Any
     _: KW_ONLY
-    idempotency_key: str | OMITTED | None = OMITTED
+    idempotency_key: str | Omitted | None = OMITTED
     if_position: str | None = None
     erases: Sequence[str] | None = None
     edit: bool | None = None
@@ -30,12 +30,12 @@ class Message:
     wait: bool | None = None
 
 
-def key_or_random(key: str | OMITTED | None) -> str | None:
+def key_or_random(key: str | Omitted | None) -> str | None:
     # The prefix tells the nodes that the key protects only the retries of one call.
     return f"lumesh-retry:{secrets.token_urlsafe(15)}" if key is OMITTED else key
 
 
-def content(data: Any, key: str | OMITTED | None) -> dict[str, Any]:
+def content(data: Any, key: str | Omitted | None) -> dict[str, Any]:
     """Encodes binary data and adds an idempotency key."""
     is_binary = isinstance(data, bytes | bytearray | memoryview)
     payload = {"base64": base64.b64encode(data).decode()} if is_binary else {"data": data}

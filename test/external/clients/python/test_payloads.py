@@ -6,9 +6,9 @@ from decimal import Decimal
 from uuid import UUID
 
 import pytest
-from lumesh_client import Lumesh
+from lumesh_client import Lumesh, Message
 from lumesh_client.testing import start_node
-from pydantic import BaseModel, Field
+from pydantic import BaseModel, Field, TypeAdapter
 
 
 class Customer(BaseModel):
@@ -21,6 +21,10 @@ class Order:
     at: datetime
     total: Decimal
     customers: list[Customer]
+
+
+def test_pydantic_validates_a_message():
+    assert TypeAdapter(Message).validate_python({"channel": "news", "data": 1}) == Message("news", 1)
 
 
 def test_typed_values_are_read_back(lumesh_node):
