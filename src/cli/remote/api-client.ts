@@ -1,7 +1,7 @@
 /** The HTTP API client for CLI commands, with helpers that the WebSocket API client also uses. */
 
 import { readFileSync } from 'node:fs';
-import { Agent, type Dispatcher, fetch, type Response, request as requestOnce } from 'undici';
+import { Agent, type Dispatcher, fetch, getGlobalDispatcher, type Response, request as requestOnce } from 'undici';
 import type { ApiError as ErrorFields } from '../../api/methods/error.js';
 import { decodeSecret } from '../../config/sources/text-file.js';
 import { readVariable } from '../../config/sources/variables.js';
@@ -138,9 +138,13 @@ export function tlsOptions({ cacert, insecure }: TrustOptions): { rejectUnauthor
 /** A command that sends many requests reuses its connections, because each new one costs a TLS handshake. */
 const dispatchers = new WeakMap<TrustOptions, Dispatcher>();
 
-/** Returns a dispatcher with custom TLS options, or undefined to use the default. */
+/** With HTTP/2, a request to the gRPC port by mistake would get an empty response instead of an explanation. */
+const directAgent = new Agent({ allowH2: false });
+
+/** Returns undefined if the process sends requests through a proxy, as with NODE_USE_ENV_PROXY, and has no TLS options. */
 export function dispatcherFor(options: TrustOptions): Dispatcher | undefined {
-  if (!options.insecure && options.cacert === undefined) return undefined;
+  if (!options.insecure && options.cacert === undefined)
+    return getGlobalDispatcher().constructor.name === 'Agent' ? directAgent : undefined;
   if (!dispatchers.has(options)) dispatchers.set(options, new Agent({ allowH2: false, connect: tlsOptions(options) }));
   return dispatchers.get(options);
 }

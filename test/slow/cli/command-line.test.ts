@@ -2,9 +2,11 @@ import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer, type RequestListener } from 'node:http';
+import { createSecureServer } from 'node:http2';
 import { createServer as createHttpsServer } from 'node:https';
 import { type AddressInfo, createServer as createTcpServer } from 'node:net';
 import { join } from 'node:path';
+import { getCACertificates, setDefaultCACertificates } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import { WebSocketServer } from 'ws';
@@ -48,6 +50,18 @@ t.test('CLI: exits with 2 and explains invalid usage', async (t) => {
   t.equal(code, 2);
   t.match(err, /pass credentials with --user/);
   t.notMatch(err, /hunter2/);
+});
+
+t.test('CLI: does not repeat surplus arguments, which may be a password', async (t) => {
+  for (const args of [
+    ['members', '--user', 'ann:', 'hunter2'],
+    ['config', 'hash', 'my', 'hunter2'],
+  ]) {
+    const { code, err } = await runHere(t, ...args);
+    t.equal(code, 2);
+    t.match(err, /too many arguments.* but got \d\.\n/);
+    t.notMatch(err, /hunter2/);
+  }
 });
 
 t.test('CLI: rejects conflicting options', async (t) => {
@@ -223,6 +237,21 @@ t.test('CLI: accepts an untrusted certificate only with --cacert or --insecure',
     { code: 3, err: /LEAF_SIGNATURE.*--cacert FILE/ },
     'a certificate from a private CA is also rejected',
   );
+});
+
+t.test('CLI: uses HTTP/1.1 with a trusted server that also offers HTTP/2, as the gRPC port does', async (t) => {
+  const pem = (name: string) => readFileSync(new URL(`../../api/fixtures/first.${name}.pem`, import.meta.url));
+  const options = { cert: pem('cert'), key: pem('key'), allowHTTP1: true };
+  const server = createSecureServer(options, ({ httpVersion }, response) => response.end(`HTTP/${httpVersion}`));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const trusted = getCACertificates();
+  setDefaultCACertificates([options.cert]);
+  t.teardown(() => {
+    setDefaultCACertificates(trusted);
+    server.close();
+  });
+  const { err } = await runHere(t, 'members', '--api', `https://127.0.0.1:${(server.address() as AddressInfo).port}`);
+  t.match(err, 'not JSON: HTTP/1.1');
 });
 
 t.test('CLI: quotes the response of a server that is not a lumesh node', async (t) => {
