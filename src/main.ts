@@ -7,11 +7,12 @@ import { closeUnwantedDebugger, ignoreDebugSignal } from './cli/start/debug-sign
 import { exitSoon } from './cli/start/force-exit.js';
 import { limitIdleGc, stopYoungGenerationGrowth } from './cli/start/gc-tuning.js';
 import { listenForSignals } from './cli/start/signals.js';
+import { nodeVersionProblem } from './runtime/platform.js';
 import { limitBufferPool } from './runtime/retained.js';
 
-// An older Node.js would fail later with a confusing error about a missing function.
-if (Number.parseInt(process.versions.node, 10) < 26) {
-  process.stderr.write(`lumesh: Node.js 26 or later is required, but this is ${process.version}\n`);
+const versionProblem = nodeVersionProblem();
+if (versionProblem !== null) {
+  process.stderr.write(`lumesh: ${versionProblem}\n`);
   process.exit(2);
 }
 

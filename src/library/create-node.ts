@@ -9,6 +9,7 @@ import { createNodeFrom } from '../node/index.js';
 import { logRefusedReload } from '../node/lifecycle/reload.js';
 import type { NodeEvent, NodeOptions, RunningNode } from '../node/running-node.js';
 import { prepareEngine } from '../node/settings/engine.js';
+import { nodeVersionProblem } from '../runtime/platform.js';
 import { createHandle } from './node-handle.js';
 import type { CreateOptions, Logger, LumeshNode } from './types.js';
 import { invokeUserCallback } from './values.js';
@@ -28,6 +29,8 @@ export async function createNode(
   settings: Settings = {},
   { readyWithinMs = READY_WITHIN_MS, signal, log, onEvent, onOccupancy, api, engine }: CreateOptions = {},
 ): Promise<LumeshNode> {
+  const versionProblem = nodeVersionProblem();
+  if (versionProblem !== null) throw new MeshError('invalid_argument', versionProblem);
   signal?.throwIfAborted();
   const origins = { settings };
   const loaded = loadConfig(origins);

@@ -52,5 +52,17 @@ export function stopGracefully(node: ChildProcess): void {
   else if (node.connected) node.disconnect();
 }
 
-/** Windows cannot replace the program of a process. */
-export const hasExecve = !isWindows;
+/** Replaces the program of this process. It returns if that is impossible, as on Windows or under `--permission`. */
+export function tryExecve(file: string, args: readonly string[], env: NodeJS.ProcessEnv): void {
+  try {
+    process.execve?.(file, args, env);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === undefined) throw error;
+  }
+}
+
+/** Explains why lumesh cannot run on this Node.js, which would otherwise fail later with a missing function. */
+export const nodeVersionProblem = (): string | null =>
+  Number.parseInt(process.versions.node, 10) < 26
+    ? `Node.js 26 or later is required, but this is ${process.version}`
+    : null;

@@ -45,3 +45,16 @@ t.test('Heap limit: a young generation that could overflow a small heap is limit
   t.strictSame(addedOptions({ NODE_OPTIONS: '--max-old-space-size=512' }), []);
   t.strictSame(addedOptions({}), []);
 });
+
+t.test('Heap limit: the command continues if it may not restart', async (t) => {
+  const flags = ['--max-old-space-size=200', '--max-semi-space-size=64', '--permission', '--allow-fs-read=*'];
+  const module = new URL('../../dist/src/cli/start/heap-limit.js', import.meta.url);
+  const code = `
+    import { nodeOptionsFor, restartWithFittingHeap } from ${JSON.stringify(module)};
+    process.execArgv = [];
+    process.env.NODE_OPTIONS = '--max-old-space-size=200';
+    restartWithFittingHeap();
+    console.log(nodeOptionsFor(1).join());`;
+  const output = execFileSync(process.execPath, [...flags, '--input-type=module', '-e', code], { env: {} });
+  t.equal(String(output), '--max-semi-space-size=8\n');
+});

@@ -1,5 +1,5 @@
 /** Ends the process when a socket, a timer or a blocked thread would keep it alive. */
-import { hasExecve } from '../../runtime/platform.js';
+import { tryExecve } from '../../runtime/platform.js';
 
 /** How long the process may take to exit normally after its node has closed. */
 const GRACE_MS = 2000;
@@ -17,7 +17,7 @@ export function exitSoon(code: number, isStalled = false): void {
  * threads, and it also works for PID 1 of a container, which cannot kill itself.
  */
 function exitNow(code: number, isStalled: boolean): void {
-  if (hasExecve) process.execve!('/bin/sh', ['sh', '-c', `exit ${code}`], {});
+  tryExecve('/bin/sh', ['sh', '-c', `exit ${code}`], {});
   if (isStalled) process.kill(process.pid, 'SIGKILL');
   process.exit(code);
 }

@@ -4,7 +4,7 @@
  */
 
 import { isYoungGenerationTooLarge, raisedHeapMib, reducedHeapMib } from '../../runtime/memory.js';
-import { hasExecve } from '../../runtime/platform.js';
+import { tryExecve } from '../../runtime/platform.js';
 
 /** The Docker image and the systemd unit use the same value. */
 export const SMALL_YOUNG_GENERATION = '--max-semi-space-size=8';
@@ -24,5 +24,5 @@ export function restartWithFittingHeap(): void {
   const usesDescriptors = process.connected || process.argv.some((argument) => /\/fd\/\d+$/.test(argument));
   const options = nodeOptionsFor(1);
   if (usesDescriptors || options.length === process.execArgv.length) return;
-  if (hasExecve) process.execve!(process.execPath, [process.argv0, ...options, ...process.argv.slice(1)], process.env);
+  tryExecve(process.execPath, [process.argv0, ...options, ...process.argv.slice(1)], process.env);
 }
