@@ -26,7 +26,7 @@ t.test('createDelta: the reference decoder restores the target', async (t) => {
 });
 
 t.test('createDelta: copies moved blocks and reads repetitive payloads a bounded number of times', async (t) => {
-  const blocks = await fc.sample(fc.uint8Array({ minLength: 1000, maxLength: 1000 }), { numRuns: 3, unbiased: true });
+  const blocks = await fc.sample(fc.noBias(fc.uint8Array({ minLength: 1000, maxLength: 1000 })), { numRuns: 3 });
   t.ok(createDelta(Buffer.concat(blocks), Buffer.concat([Buffer.from('new'), ...blocks.toReversed()])).length < 50);
   const [source, target] = [sparse(997), sparse(1009)];
   let reads = 0;

@@ -80,7 +80,7 @@ async function drive(t: Test, name: string): Promise<void> {
 
 // `LOAD=filters` runs only the loads with that word in their name.
 const names = Object.keys(LOADS).filter((name) => name.includes(process.env.LOAD ?? ''));
-for (const name of (await fc.sample(fc.shuffledSubarray(names, { minLength: names.length }), 1))[0]) {
+for (const name of (await fc.sample(fc.shuffledSubarray(names, { minLength: names.length }), { numRuns: 1 }))[0]) {
   await t.test(
     `Small heap: the node survives ${name}, and releases the memory`,
     { timeout: 300_000, ...(name.startsWith('compressed') && NEEDS_UWS) },

@@ -97,7 +97,7 @@ t.test('Damage: random faults yield the exact contents or damage, and the damage
   });
   const wrong: unknown[] = [];
   const seen = new Set<boolean>();
-  for (const sample of await fc.sample(fc.noBias(faults), CASES)) {
+  for (const sample of await fc.sample(fc.noBias(faults), { numRuns: CASES })) {
     const directory = copy(t);
     FAULTS[sample.fault](join(directory, sample.file), sample.at);
     const before = dataIn(join(directory, 'db'));

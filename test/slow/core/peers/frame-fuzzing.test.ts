@@ -24,7 +24,10 @@ const HANDSHAKE_FRAMES = ['hello', 'accept', 'reject'];
 const ENUM_FIELDS = ['kind', 'lane', 'reason', 'state', 'role', 'what', 'outcome'];
 const SMALL = 6;
 
-const lanes = { control: await fc.sample(ofLane('control'), 3000), data: await fc.sample(ofLane('data'), 3000) };
+const lanes = {
+  control: await fc.sample(ofLane('control'), { numRuns: 3000 }),
+  data: await fc.sample(ofLane('data'), { numRuns: 3000 }),
+};
 
 class FuzzedCluster {
   private readonly time = new VirtualTime();
