@@ -60,6 +60,6 @@ USER 1000:1000
 ENV LUMESH_READY_FILE=/dev/shm/lumesh-ready
 HEALTHCHECK --interval=5s --timeout=3s --start-period=5m \
   CMD test -n "$(find "$LUMESH_READY_FILE" -newermt '5 seconds ago')"
-# Limits V8's young generation to 24 MB. The default is up to 192 MB on a large machine (docs/sizing.md).
+# Limits V8's young generation to 24 MB. The default is up to 96 MB on a large machine (docs/sizing.md).
 ENTRYPOINT ["node", "--max-semi-space-size=8", "/app/dist/main.js"]
 CMD ["start"]

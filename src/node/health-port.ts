@@ -79,7 +79,7 @@ export async function openHealthPort(
   };
 }
 
-/** Listens with several sockets, or with one if Node.js or the operating system cannot share a port between them. */
+/** Listens with several sockets, or with one if the operating system cannot share a port between them. */
 async function listen(bind: string, port: number, accept: (socket: Socket) => void): Promise<Server[]> {
   const listenExclusively = async (): Promise<Server> => {
     const server = createServer(accept);

@@ -13,7 +13,7 @@ const MAX_HEAP_SHARE = 0.6;
 const MIN_HEAP_MIB = 64;
 /** V8's default for the old generation on a machine with 4 to 15 GB. */
 const MAX_RAISED_HEAP_MIB = 2048;
-/** The young generation takes the space of three semi-spaces. From this size on, they can overflow a small heap. */
+/** The young generation takes the space of three semi-spaces. A semi-space of this size or larger can overflow a small heap. */
 const LARGE_SEMI_SPACE_MIB = 32;
 /** An old generation of this size has room for the contents of V8's largest semi-space. */
 const LARGE_HEAP_MIB = 512;

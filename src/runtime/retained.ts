@@ -5,7 +5,7 @@
 
 /** A view may keep this many times its own size in memory. */
 const MAX_BLOCK_RATIO = 4;
-/** The default of Node.js is 64 KiB. */
+/** The size of a block in the Buffer pool. The default of Node.js is 64 KiB. */
 const POOL_BLOCK_BYTES = 8192;
 
 /** Returns a copy of the bytes that is not part of Node.js's Buffer pool. */

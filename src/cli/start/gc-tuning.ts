@@ -2,7 +2,7 @@
 import { setV8Flag } from './v8-flags.js';
 
 /**
- * When a busy process becomes idle, V8 runs up to three full collections to release memory, and each one pauses the
+ * When a busy process becomes idle, V8 runs up to two full collections to release memory, and each one pauses the
  * process. One collection releases nearly as much.
  */
 export function limitIdleGc(): void {

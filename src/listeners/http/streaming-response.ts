@@ -9,7 +9,8 @@ import type { WriteBatcher } from '../write-batcher.js';
 
 /**
  * Maximum size of one write. With its chunk header, it must fit into the 16 KiB cork buffer of uWebSockets.js. Release 20.51
- * discards a write that overflows this buffer if the kernel does not accept the bytes before it.
+ * discards a write that overflows this buffer if the kernel does not accept the bytes before it. Later releases have not been
+ * checked for this fault.
  */
 const WRITE_BYTES = 16_384 - 32;
 /** The first write shares the cork buffer with the response headers. */

@@ -282,9 +282,7 @@ function setCookies(header: string | string[] | undefined): SetCookie[] {
   return lines.flatMap((line): SetCookie[] => {
     const cookie = undici().parseCookie(line);
     if (cookie === null || cookie.name === '') return [];
-    const { name, value, expires } = cookie;
-    // undici ignores a negative Max-Age.
-    const maxAge = /;\s*max-age\s*=\s*-[0-9]/i.test(line) ? 0 : cookie.maxAge;
+    const { name, value, expires, maxAge } = cookie;
     const isExpired = maxAge === undefined ? expires !== undefined && Number(expires) <= Date.now() : maxAge <= 0;
     return [{ name, value, isExpired }];
   });
