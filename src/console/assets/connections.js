@@ -64,8 +64,7 @@ function rowOf(connection) {
       h('small', { class: 'mono' }, traceLink('client', client, client, { class: 'quiet' })),
     ],
     protocolOf(connection),
-    // Port 0 means that the client's port is unknown.
-    address.replace(/:0$/, ''),
+    addressOf(address),
     node,
     age(ageSeconds),
     bufferedBytes === 0 ? '–' : bytes(bufferedBytes),
@@ -77,6 +76,12 @@ function rowOf(connection) {
     ),
     button('Close', () => closeOne(connection), { class: 'small' }),
   ]);
+}
+
+/** Puts the port on its own line, which keeps the table narrow. Port 0 means that the client's port is unknown. */
+function addressOf(address) {
+  const [, host = address, port = '0'] = /^(.*):(\d+)$/.exec(address) ?? [];
+  return port === '0' ? host : [host, h('small', {}, `port ${port}`)];
 }
 
 function protocolOf({ transport, adapter }) {
