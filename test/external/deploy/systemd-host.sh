@@ -14,11 +14,13 @@ for folder in dev etc/lumesh etc/systemd opt run tmp var; do
   mkdir -p "$root/$folder"
   mount -t tmpfs -o mode=755 tmpfs "$root/$folder"
 done
-mkdir "$root/opt/lumesh" "$root/opt/node" "$root/var/lib" "$root/var/tmp" "$root/dev/pts" "$root/dev/shm"
+mkdir "$root/opt/lumesh" "$root/var/lib" "$root/var/tmp" "$root/dev/pts" "$root/dev/shm"
 chmod 1777 "$root/tmp" "$root/var/tmp"
 mount --bind -o ro "$repository" "$root/opt/lumesh"
-mount --bind -o ro "$node" "$root/opt/node"
-ln -sf /opt/node/bin/node "$root/usr/bin/node"
+# Node.js keeps its path, because it may refer to libraries in its prefix.
+mkdir -p "$root$node"
+mount --bind -o ro "$node" "$root$node"
+ln -sf "$node/bin/node" "$root/usr/bin/node"
 cp -R "$files/." "$root"
 
 # It has no console or kernel log, and cannot change a setting of the kernel or another cgroup.
