@@ -16,7 +16,8 @@ const backend = await Backend.start(t);
 const cluster = await DrillCluster.create(t, backend);
 const publish = (channel: string, data: string, fields = {}) =>
   cluster.call('publish', { channel, data, idempotencyKey: data, ...fields });
-const pullJobs = async () => (await cluster.call('consumers.pull', { ...JOBS, max: 10 })).messages;
+/** A backup has the running time of the last save, so a restored release can lie slightly in the future. */
+const pullJobs = async () => (await cluster.call('consumers.pull', { ...JOBS, max: 10, waitSeconds: 30 })).messages;
 const dataOf = (messages: { data: string }[]): string[] => messages.map(({ data }) => data);
 const deadlinesHaveRun = () => until(async () => (await cluster.keys('deadlines:lots')).length === 0);
 
