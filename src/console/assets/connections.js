@@ -78,10 +78,10 @@ function rowOf(connection) {
   ]);
 }
 
-/** Puts the port on its own line, which keeps the table narrow. Port 0 means that the client's port is unknown. */
+/** Lets a narrow table break the line before the port. Port 0 means that the client's port is unknown. */
 function addressOf(address) {
   const [, host = address, port = '0'] = /^(.*):(\d+)$/.exec(address) ?? [];
-  return port === '0' ? host : [host, h('small', {}, `port ${port}`)];
+  return port === '0' ? host : h('span', { class: 'address' }, host, h('wbr', {}), `:${port}`);
 }
 
 function protocolOf({ transport, adapter }) {
