@@ -44,7 +44,7 @@ export class ForwardModel {
   ) {}
 
   publish(channel: string, targets: readonly string[]): { id: number; stored(offset: number): void } {
-    const isExcused = (this.openPurges.get(channel) ?? 0) > 0;
+    const isExcused = this.hasOpenPurge(channel);
     const message: Published = {
       channel,
       targets: new Set(targets),
@@ -74,6 +74,10 @@ export class ForwardModel {
       this.openPurges.set(channel, this.openPurges.get(channel)! - 1);
       this.cancel(stored);
     };
+  }
+
+  private hasOpenPurge(channel: string): boolean {
+    return (this.openPurges.get(channel) ?? 0) > 0;
   }
 
   private of(channel: string): Published[] {
@@ -109,6 +113,8 @@ export class ForwardModel {
       // A message that was not confirmed before the backup may no longer exist.
       for (const [id, message] of this.messages)
         this.messages.set(id, structuredClone(kept.get(id)) ?? { ...message, offset: undefined, targets: new Set() });
+      // A gateway that keeps running sends its pending purges to the restored cluster.
+      for (const message of this.messages.values()) message.isExcused ||= this.hasOpenPurge(message.channel);
     };
   }
 

@@ -197,6 +197,22 @@ t.test(
   },
 );
 
+t.test('Forwarding oracle: a purge excuses a restored message only if it is still pending', async (t) => {
+  const missing = (isPending) => {
+    const deps = { now: () => 0, report: t.fail, mayHaveLost: () => false };
+    const model = new ForwardModel(new Map([['archive', { size: 5 }]]), deps);
+    model.publish('a', ['archive']).stored(1);
+    model.publish('b', ['archive']).stored(1);
+    model.backupBegan();
+    const restore = model.backupEnded(true);
+    const ended = model.purge('a');
+    if (!isPending) ended(true);
+    restore();
+    return model.missing().map(({ channel }) => channel);
+  };
+  t.strictSame([missing(true), missing(false)], [['b'], ['a', 'b']]);
+});
+
 function missingAfterRestore(t, isShared) {
   const model = new ForwardModel(new Map([['archive', { size: 5 }]]), {
     now: () => 0,
