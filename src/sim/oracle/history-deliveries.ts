@@ -53,8 +53,16 @@ export class HistoryDeliveries {
     this.clientMisses.push(miss);
     // The client's node fetches the message from the leader, which may still be taking over the channel.
     const isPostponed = (): boolean =>
-      this.cluster.nodes.filter(({ mesh }) => mesh.peekLog(message.channel)?.leaderState?.ready).length !== 1;
+      this.cluster.nodes.filter(({ mesh }) => mesh.peekLog(message.channel)?.leaderState?.ready).length !== 1 ||
+      this.mayAwaitReport(message.channel);
     this.watch(miss, { isOpen, isPostponed });
+  }
+
+  /** After a merge, the leader sends the gap only when it has received the other side's log, and reports are paced. */
+  private mayAwaitReport(channel: string): boolean {
+    return this.cluster.nodes.some(
+      ({ mesh }) => mesh.peekLog(channel) !== undefined && mesh.components.history!.memory.reportSender.remaining > 0,
+    );
   }
 
   private watch(miss: Miss, conditions: { isOpen(): boolean; isPostponed?(): boolean }): void {

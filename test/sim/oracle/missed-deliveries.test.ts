@@ -89,3 +89,23 @@ t.test("Simulator: a gap excuses a miss of a channel's subscriber only before th
     t.strictSame(miss.failures(), delayMs === 100 ? [] : LOSS);
   }
 });
+
+t.test('Simulator: pending replica reports postpone the deadline only on a node that holds the log', async (t) => {
+  const failures = (holdsLog, reportingMs) => {
+    const miss = new Miss();
+    const client = new ReconnectingClient('client', 'h0');
+    miss.join(0, miss.client(0), 'h0');
+    client.subscription = miss.subscription('h0');
+    miss.model.clients.push(client);
+    miss.model.resetClient(client, { epoch: 'made-up', offset: 1 });
+    miss.store();
+    const { mesh } = [miss.node(0), miss.node(1)].find((node) => !node.mesh.peekLog('h0').leaderState);
+    if (!holdsLog) mesh.peekLog = () => undefined;
+    const endsAt = miss.sim.cluster.world.time.now + reportingMs;
+    const remaining = () => Number(miss.sim.cluster.world.time.now < endsAt);
+    Object.defineProperty(mesh.components.history.memory.reportSender, 'remaining', { get: remaining });
+    miss.run(2000).model.resetClient(client, null);
+    return miss.failures();
+  };
+  t.strictSame([failures(true, 1900), failures(true, 1000), failures(false, 1900)], [[], LOSS, LOSS]);
+});
