@@ -56,7 +56,7 @@ export function loadUws(): LoadResult {
   return loaded;
 }
 
-/** Prevents this thread from loading the library. Returns false if it has been loaded already. */
+/** Prevents this thread from loading the library. Returns false if the library is already loaded. */
 export function disableUws(): boolean {
   loaded ??= { library: null };
   return loaded.library === null;

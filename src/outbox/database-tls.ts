@@ -126,7 +126,7 @@ export function tlsOptions({ mode, rootCert, cert, key }: TlsSettings): Connecti
   return { ...options, rejectUnauthorized: false };
 }
 
-/** Returns undefined, which selects the authorities of Node.js, on a system that has none. */
+/** Returns the system's certificate authorities. If there are none, it returns undefined, which selects those of Node.js. */
 function systemAuthorities(): string[] | undefined {
   const certificates = tls.getCACertificates('system');
   return certificates.length > 0 ? certificates : undefined;

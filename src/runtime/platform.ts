@@ -61,7 +61,7 @@ export function tryExecve(file: string, args: readonly string[], env: NodeJS.Pro
   }
 }
 
-/** Explains why lumesh cannot run on this Node.js, which would otherwise fail later with a missing function. */
+/** Returns an error message if Node.js is too old. Without this check, lumesh would fail later with a missing function. */
 export const nodeVersionProblem = (): string | null =>
   Number.parseInt(process.versions.node, 10) < 26
     ? `Node.js 26 or later is required, but this is ${process.version}`

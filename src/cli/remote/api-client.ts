@@ -138,10 +138,13 @@ export function tlsOptions({ cacert, insecure }: TrustOptions): { rejectUnauthor
 /** A command that sends many requests reuses its connections, because each new one costs a TLS handshake. */
 const dispatchers = new WeakMap<TrustOptions, Dispatcher>();
 
-/** With HTTP/2, a request to the gRPC port by mistake would get an empty response instead of an explanation. */
+/** Uses HTTP/1.1, because the gRPC port explains a wrong `--api` address only to HTTP/1.1 requests. */
 const directAgent = new Agent({ allowH2: false });
 
-/** Returns undefined if the process sends requests through a proxy, as with NODE_USE_ENV_PROXY, and has no TLS options. */
+/**
+ * Returns the dispatcher for a command's requests. If the command has no TLS options and the process uses a proxy, as with
+ * NODE_USE_ENV_PROXY, it returns undefined, which selects that proxy.
+ */
 export function dispatcherFor(options: TrustOptions): Dispatcher | undefined {
   if (!options.insecure && options.cacert === undefined)
     return getGlobalDispatcher().constructor.name === 'Agent' ? directAgent : undefined;

@@ -58,7 +58,10 @@ export class HistoryDeliveries {
     this.watch(miss, { isOpen, isPostponed });
   }
 
-  /** After a merge, the leader sends the gap only when it has received the other side's log, and reports are paced. */
+  /**
+   * Returns true if a node that holds the channel's log is still sending replica reports. After a merge, the leader needs
+   * that report before it can send the gap.
+   */
   private mayAwaitReport(channel: string): boolean {
     return this.cluster.nodes.some(
       ({ mesh }) => mesh.peekLog(channel) !== undefined && mesh.components.history!.memory.reportSender.remaining > 0,
