@@ -187,6 +187,7 @@ function runSubscribeHook(
       info: decision.data('info') ?? info,
       data: decision.data('data') ?? data,
       expireAt: tokens.expiry(decision.expireAt, expireAt),
+      tokenExpireAt: granted?.tokenExpireAt,
       override: readOverride(decision.json('override')) ?? granted?.override,
     });
   });

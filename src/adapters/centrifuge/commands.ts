@@ -48,8 +48,12 @@ export class Commands {
     if (problem !== null) return client.fail(id, problem);
     const release = client.occupy(request.channel);
     authorizeSubscribe(this.context, client, request, (grant) => {
+      const now = this.context.unixTime();
       if ('yes' in grant) client.deny(id, grant);
-      else if (hasExpired(grant.expireAt, this.context.unixTime())) client.fail(id, ERRORS.expired);
+      else if (hasExpired(grant.expireAt, now)) {
+        const rejected = this.context.tokens.recheckExpiry(grant, client.socket, now, request.channel);
+        client.fail(id, rejected === null ? ERRORS.expired : ERRORS.tokenExpired);
+      }
       // The server may have subscribed the client while the script was deciding.
       else if (client.subscriptions.has(request.channel)) client.fail(id, ERRORS.alreadySubscribed);
       else if (client.phase === 'in') this.join(client, id, request, grant);

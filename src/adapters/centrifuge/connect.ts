@@ -13,7 +13,7 @@ import type { AdapterContext } from './context.js';
 import { type Grant, hasExpired, metaOf } from './grant.js';
 import { type Allow, type Deny, deny } from './hook-result.js';
 import { infoText } from './presence.js';
-import { rejection } from './refresh.js';
+import { isRenewable, rejection } from './refresh.js';
 import type { Subscriptions } from './subscriptions.js';
 import type { ConnectClaims } from './tokens.js';
 import type { ConnectRequest } from './wire/frames.js';
@@ -50,11 +50,15 @@ export class ConnectHandler {
     }
     tokens.connect(token, client.socket).then((claims) => {
       if (client.phase === 'gone') return;
-      if (!(claims instanceof Rejected)) return this.runConnectHook({ ...pending, claims });
-      // After the error "token expired", a client without `getToken` gives up. A new connection brings the current cookie.
-      const awaitsNewCookie = request.token === '' && (claims.reason === 'expired' || claims.reason === 'revoked');
-      this.refuse(pending, awaitsNewCookie ? deny(DISCONNECTS.expired) : rejection(claims));
+      if (claims instanceof Rejected) this.refuseToken(pending, claims);
+      else this.runConnectHook({ ...pending, claims });
     });
+  }
+
+  private refuseToken(pending: PendingConnect, rejected: Rejected): void {
+    // After the error "token expired", a client without `getToken` gives up. A new connection brings the current cookie.
+    const awaitsNewCookie = pending.request.token === '' && isRenewable(rejected);
+    this.refuse(pending, awaitsNewCookie ? deny(DISCONNECTS.expired) : rejection(rejected));
   }
 
   private runConnectHook(pending: PendingConnect): void {
@@ -100,7 +104,11 @@ export class ConnectHandler {
     client.info = approval?.data('info') ?? client.info;
     client.socket.info = infoText(client.info, null);
     client.expireAt = this.context.tokens.expiry(approval?.expireAt, client.expireAt);
-    if (hasExpired(client.expireAt, this.context.unixTime())) return this.refuse(pending, deny(ERRORS.expired));
+    const now = this.context.unixTime();
+    if (hasExpired(client.expireAt, now)) {
+      const rejected = this.context.tokens.recheckExpiry(pending.claims, client.socket, now);
+      return rejected === null ? this.refuse(pending, deny(ERRORS.expired)) : this.refuseToken(pending, rejected);
+    }
     const { logins } = this.context;
     logins.makeRoom(client.socket, client.user, (areAllAlive) => {
       if (client.phase === 'gone') return;

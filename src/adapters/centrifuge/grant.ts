@@ -14,6 +14,8 @@ export interface Grant {
   readonly data: Payload | null;
   /** Unix seconds. Zero means no expiry. */
   readonly expireAt: number;
+  /** The `exp` claim of the token, if any. */
+  readonly tokenExpireAt?: number;
   readonly override?: Override;
 }
 
@@ -53,10 +55,12 @@ export function grantOf(claims: Claims, warn: Warn): Grant {
   }
   for (const name of ['b64info', 'b64data'])
     if (typeof (claims[name] ?? '') !== 'string') warn(`${name} must be a string in base64`);
+  const tokenExpireAt = expiryOf(claims, 'exp', warn);
   return {
     info: payloadOf(textOf(claims.info), claims.b64info),
     data: payloadOf(textOf(claims.data), claims.b64data),
-    expireAt: expiryOf(claims, 'expire_at', warn) ?? expiryOf(claims, 'exp', warn) ?? 0,
+    expireAt: expiryOf(claims, 'expire_at', warn) ?? tokenExpireAt ?? 0,
+    tokenExpireAt,
     override: readOverride(claims.override),
   };
 }

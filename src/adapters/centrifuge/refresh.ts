@@ -4,7 +4,7 @@ import type { Client } from './client.js';
 import { DISCONNECTS, ERRORS, type ErrorCode } from './codes.js';
 import type { AdapterContext } from './context.js';
 import type { Mesh } from './deps.js';
-import { type Grant, metaOf } from './grant.js';
+import { type Grant, hasExpired, metaOf } from './grant.js';
 import { type Deny, deny } from './hook-result.js';
 import { infoText, presenceError } from './presence.js';
 import { type Expirable, Subscription } from './subscription.js';
@@ -46,30 +46,35 @@ export class RefreshHandler {
     method: 'refresh' | 'sub_refresh',
     term: Expirable,
     granted: Promise<Grant | ConnectClaims | Rejected>,
-    request: object,
+    request: { readonly token: string; readonly channel?: string },
   ): void {
     const release = client.hold();
     const denied = (denial: Deny): void => {
       client.deny(id, denial);
       release();
     };
+    const refuseToken = (rejected: Rejected): void => {
+      if (!isRenewable(rejected)) return denied(rejection(rejected));
+      // Clients treat a permanent error as final, although their next token may be valid. Make them reconnect or
+      // retry instead.
+      if (method === 'refresh') return denied(deny(DISCONNECTS.expired));
+      client.fail(id, { ...ERRORS.tokenExpired, temporary: true });
+      release();
+    };
     granted.then((grant) => {
       if (client.phase !== 'in') return release();
-      if (grant instanceof Rejected) {
-        if (grant.reason !== 'expired' && grant.reason !== 'revoked') return denied(rejection(grant));
-        // Clients treat a permanent error as final, although their next token may be valid. Make them reconnect or
-        // retry instead.
-        if (method === 'refresh') return denied(deny(DISCONNECTS.expired));
-        client.fail(id, { ...ERRORS.tokenExpired, temporary: true });
-        return release();
-      }
+      if (grant instanceof Rejected) return refuseToken(grant);
       const claims = method === 'refresh' ? (grant as ConnectClaims) : null;
       if (claims !== null && channelsDiffer(client, claims)) return denied(deny(DISCONNECTS.insufficientState));
       const event = { ...client.identity, ...request, claims: claims?.all, meta: metaOf(claims?.all) };
       client.callHook(`on_${method}`, { args: [event] }, (decision) => {
         if (decision !== null && !decision.yes) return denied(decision);
         const until = this.context.tokens.expiry(decision?.expireAt, grant.expireAt);
-        if (until !== 0 && until <= this.context.unixTime()) return denied(deny(ERRORS.expired));
+        const now = this.context.unixTime();
+        if (hasExpired(until, now)) {
+          const rejected = this.context.tokens.recheckExpiry(grant, client.socket, now, request.channel);
+          return rejected === null ? denied(deny(ERRORS.expired)) : refuseToken(rejected);
+        }
         const info = decision?.data('info') ?? grant.info;
         const unlisted = newInfoError(this.context, client, term, info, claims?.subs);
         if (unlisted !== null) return denied(deny(unlisted, unlisted.message));
@@ -144,6 +149,9 @@ export function setInfo(mesh: Mesh, client: Client, term: Expirable, info: Paylo
       mesh.presence.set(client.socket, { user: client.user, info: infoText(client.info, info) }, channel);
   }
 }
+
+/** Whether the client can overcome the rejection by fetching a new token. */
+export const isRenewable = ({ reason }: Rejected): boolean => reason === 'expired' || reason === 'revoked';
 
 /** Converts a token rejection to the error or disconnect that the client receives. */
 export function rejection({ reason, error }: Rejected): Deny {

@@ -10,7 +10,7 @@ import type { VerifiedToken } from '../../access/token-verifier.js';
 import { Rejected } from '../../jwt/verification-key.js';
 import type { ChannelOptions } from './channel-options.js';
 import type { Headers, Logins, Socket } from './deps.js';
-import { type Claims, type Grant, grantOf, grantsOf, type Warn } from './grant.js';
+import { type Claims, type Grant, grantOf, grantsOf, hasExpired, type Warn } from './grant.js';
 
 const OTHER_USER = 'the token is for another user';
 
@@ -79,6 +79,17 @@ export class Tokens {
     if (returned === undefined) return ofToken;
     if (!this.access.isEnforced || ofToken === 0) return returned;
     return returned > 0 ? Math.min(returned, ofToken) : ofToken;
+  }
+
+  /**
+   * Rejects a verified token that has expired since, for example while a callback ran. Clients fetch a new token after this
+   * rejection, whereas they stop after the error "expired".
+   */
+  recheckExpiry(grant: Grant | null, socket: Socket, now: number, channel?: string): Rejected | null {
+    if (!hasExpired(grant?.tokenExpireAt ?? 0, now)) return null;
+    const rejected = new Rejected('the token has expired', 'expired');
+    this.access.rejections.record(rejected, socket, channel);
+    return rejected;
   }
 
   /** Returns the tokens in the request's cookies, or the reason why there are none. */
