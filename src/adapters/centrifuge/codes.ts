@@ -70,6 +70,10 @@ export const UNSUBSCRIBES = {
   expired: { code: 2501, reason: 'subscription expired' },
 } as const satisfies Record<string, DisconnectCode>;
 
+/** Converts an unsubscribe to the error for a pending subscribe. The client retries in the same cases. */
+export const errorOfUnsubscribe = ({ code, reason }: DisconnectCode): ErrorCode =>
+  withDetail(code >= UNSUBSCRIBES.insufficientState.code ? ERRORS.internal : ERRORS.permissionDenied, reason);
+
 const BY_CODE = new Map<number, ErrorCode>(Object.values(ERRORS).map((error) => [error.code, error]));
 
 /** Returns the error for a code from a script, with the script's message if it gave one. */

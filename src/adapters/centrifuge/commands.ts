@@ -82,7 +82,11 @@ export class Commands {
       );
       after();
     };
+    subscription.pendingId = id;
     this.subscriptions.join(client, subscription, { grant, since, presence, request }, (enter, outcome) => {
+      // The server has ended the subscription, and has answered the command with an error.
+      if (subscription.pendingId === null) return;
+      subscription.pendingId = null;
       const isCurrent = client.subscriptions.get(channel) === subscription;
       if (request.type !== MAP_TYPE || !outcome.ok || !outcome.history || !isCurrent) return reply(id, enter());
       subscription.pages = new MapPages(this.context.clock, this.context.budgets.filters, outcome, {

@@ -46,6 +46,8 @@ export class Subscription implements Expirable {
   expireAt = 0;
   refreshes = false;
   info: Payload | null = null;
+  /** The ID of the client's subscribe command, until that command has been answered. */
+  pendingId: number | null = null;
   /** The client receives join and leave events. */
   receivesJoinLeave = false;
   /** False if the subscription continues after an unrecoverable gap. */

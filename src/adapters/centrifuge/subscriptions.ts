@@ -26,6 +26,7 @@ import {
   type DisconnectCode,
   ERRORS,
   type ErrorCode,
+  errorOfUnsubscribe,
   limitExceeded,
   nodeLimitExceeded,
   permissionDenied,
@@ -340,14 +341,19 @@ export class Subscriptions {
 
   /**
    * Unsubscribes the client and sends a push, whose code determines whether it resubscribes. Returns false if it was
-   * not subscribed.
+   * not subscribed. A pending subscribe command fails instead, because clients ignore a push that precedes the reply, and a
+   * successful reply would lack the position and the data.
    */
   take(client: Client, channel: string, { code, reason }: DisconnectCode = UNSUBSCRIBES.server): boolean {
-    if (!client.subscriptions.has(channel)) return false;
+    const subscription = client.subscriptions.get(channel);
+    if (subscription === undefined) return false;
+    const { pendingId } = subscription;
+    subscription.pendingId = null;
     this.leave(client, channel);
     client.initialSubscriptions.delete(channel);
+    if (pendingId !== null) client.fail(pendingId, errorOfUnsubscribe({ code, reason }));
     // If this push were dropped, the client would wait for publications that never come.
-    if (client.phase === 'in')
+    else if (client.phase === 'in')
       client.write({ push: { channel, unsubscribe: { code, reason } } }, client.socket.dropsMessages);
     return true;
   }

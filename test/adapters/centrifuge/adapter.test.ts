@@ -205,6 +205,31 @@ t.test(
   },
 );
 
+t.test('Centrifuge adapter: fails a pending subscribe if the server ends its subscription', async (t) => {
+  const node = new FakeNode();
+  const socket = node.connected();
+  const subscribe = (id: number) => node.send(socket, { id, subscribe: { channel: 'slow' } });
+  subscribe(2);
+  node.adapter.missed('slow', node.on('slow'));
+  t.strictSame(socket.takeFrames(), [
+    { id: 2, error: { code: 100, message: 'internal server error: insufficient state', temporary: true } },
+  ]);
+  subscribe(3);
+  (socket.adapter as Client).unsubscribe('slow');
+  t.strictSame(socket.takeFrames(), [
+    { id: 3, error: { code: 103, message: 'permission denied: server unsubscribe' } },
+  ]);
+  t.equal(node.on('slow').size, 0);
+
+  subscribe(4);
+  node.confirmSubscribes();
+  (socket.adapter as Client).unsubscribe('slow');
+  t.strictSame(socket.takeFrames(), [
+    { id: 4, subscribe: {} },
+    { push: { channel: 'slow', unsubscribe: { code: 2000, reason: 'server unsubscribe' } } },
+  ]);
+});
+
 t.test('Centrifuge adapter: asks a client to resubscribe or reconnect after an unrecoverable gap', async (t) => {
   const channels = Buffer.from('{"given":{}}');
   const node = new FakeNode({ on_connect: () => [new Map([['channels', channels]])] });
@@ -215,9 +240,6 @@ t.test('Centrifuge adapter: asks a client to resubscribe or reconnect after an u
   node.send(socket, { id: 2, subscribe: { channel: 'a' } });
   node.adapter.missed('a', node.on('a'));
   t.strictSame([socket.takeFrames(), socket.end], [[ended('a')], null]);
-  node.send(socket, { id: 3, subscribe: { channel: 'slow' } });
-  node.adapter.missed('slow', node.on('slow'));
-  t.strictSame(socket.takeFrames(), [{ id: 3, subscribe: {} }, ended('slow')], 'a pending subscription is also ended');
   node.adapter.missed('given', node.on('given'));
   t.strictSame(socket.end, { code: 3010, reason: 'insufficient state' });
 });

@@ -109,7 +109,11 @@ t.test('React example', { skip: browserPath === null && 'Chromium is not install
   const postAs = async (page: Page, path: string, form: Record<string, string | number>): Promise<number> =>
     (await page.request.post(url + path, { form })).status();
   const hasBadges = (page: Page, unread: number | string, rooms: number): Promise<void> =>
-    until(async () => (await page.locator(`mark:text-is("${unread}")`).count()) === rooms);
+    until(async () => {
+      const [end] = await page.locator('form:has(h1:text-is("Disconnected"))').allInnerTexts();
+      if (end !== undefined) throw new Error(`the client has stopped: ${end}`);
+      return (await page.locator(`mark:text-is("${unread}")`).count()) === rooms;
+    }, `${rooms} rooms have the badge ${unread}`);
 
   const ann = await signIn('ann');
   await sees(ann, 'Online: ann');
