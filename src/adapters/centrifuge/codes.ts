@@ -70,7 +70,7 @@ export const UNSUBSCRIBES = {
   expired: { code: 2501, reason: 'subscription expired' },
 } as const satisfies Record<string, DisconnectCode>;
 
-/** Converts an unsubscribe to the error for a pending subscribe. The client retries in the same cases. */
+/** Converts an unsubscribe to the error for a pending subscribe. The error is temporary if the client should resubscribe. */
 export const errorOfUnsubscribe = ({ code, reason }: DisconnectCode): ErrorCode =>
   withDetail(code >= UNSUBSCRIBES.insufficientState.code ? ERRORS.internal : ERRORS.permissionDenied, reason);
 

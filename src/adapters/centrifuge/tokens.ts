@@ -82,8 +82,8 @@ export class Tokens {
   }
 
   /**
-   * Rejects a verified token that has expired since, for example while a callback ran. Clients fetch a new token after this
-   * rejection, whereas they stop after the error "expired".
+   * Records and returns a rejection if the token has expired after its verification, for example during a callback. Returns null
+   * otherwise. Clients fetch a new token after this rejection, whereas they stop after the error "expired".
    */
   recheckExpiry(grant: Grant | null, socket: Socket, now: number, channel?: string): Rejected | null {
     if (!hasExpired(grant?.tokenExpireAt ?? 0, now)) return null;

@@ -230,6 +230,17 @@ t.test('Centrifuge adapter: fails a pending subscribe if the server ends its sub
   ]);
 });
 
+t.test('Centrifuge adapter: fails a subscribe that the server ends while it waits for the presence list', async (t) => {
+  const node = new FakeNode({}, { force_push_join_leave: 'true' });
+  const socket = node.connected();
+  node.send(socket, { id: 2, subscribe: { channel: 'slow' } });
+  (socket.adapter as Client).unsubscribe('slow');
+  node.reads[0]();
+  t.strictSame(socket.takeFrames(), [
+    { id: 2, error: { code: 103, message: 'permission denied: server unsubscribe' } },
+  ]);
+});
+
 t.test('Centrifuge adapter: asks a client to resubscribe or reconnect after an unrecoverable gap', async (t) => {
   const channels = Buffer.from('{"given":{}}');
   const node = new FakeNode({ on_connect: () => [new Map([['channels', channels]])] });

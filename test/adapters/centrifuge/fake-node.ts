@@ -78,7 +78,7 @@ export class FakeNode {
   private readonly local = new LocalMesh((channel) => channel === 'slow');
   readonly access: ClientAccess;
   readonly adapter: CentrifugeAdapter;
-  /** One function per pending history query on `slow`. Calling it completes the query. */
+  /** One function per pending history or presence query on `slow`. Calling it completes the query. */
   readonly reads: (() => void)[] = [];
   /** The start time in Unix seconds. */
   private readonly startSeconds = Math.floor(Date.now() / 1000);
@@ -117,9 +117,9 @@ export class FakeNode {
     return this.startSeconds + this.clock.now() / 1000;
   }
 
-  open(requestUri = '/connection/websocket'): FakeSocket {
+  open(requestUri = '/connection/websocket', headers: [string, string][] = []): FakeSocket {
     const socket = new FakeSocket(String(++this.last));
-    this.adapter.handshake(socket, { requestUri, headers: [] }, () => undefined);
+    this.adapter.handshake(socket, { requestUri, headers }, () => undefined);
     return socket;
   }
 
@@ -157,6 +157,11 @@ export class FakeNode {
     this.local.confirm('slow', outcome);
   }
 
+  private read(channel: string, answer: () => void): void {
+    if (channel === 'slow') this.reads.push(answer);
+    else answer();
+  }
+
   private mesh(): Mesh {
     const { subscribe, release, unsubscribe } = this.local;
     return {
@@ -169,16 +174,20 @@ export class FakeNode {
         release,
         unsubscribe,
       },
-      rules: { allows: () => true, hasHistory: () => false, hasPresence: (channel) => channel === 'crowded' },
+      rules: {
+        allows: () => true,
+        hasHistory: () => false,
+        hasPresence: (channel) => ['crowded', 'slow'].includes(channel),
+      },
       maps: { ruleOf: () => null, writeAsClient: () => undefined },
-      presence: { validate: () => null, set: () => undefined, list: (_channel, _query, done) => done({ ok: true }) },
+      presence: {
+        validate: () => null,
+        set: () => undefined,
+        list: (channel, _query, done) => this.read(channel, () => done({ ok: true })),
+      },
       history: {
         currentRun: () => '',
-        read: (channel, _question, done) => {
-          const answer = () => done({ ok: false, reason: 'no_history' });
-          if (channel === 'slow') this.reads.push(answer);
-          else answer();
-        },
+        read: (channel, _question, done) => this.read(channel, () => done({ ok: false, reason: 'no_history' })),
       },
       publish: ({ channel, data }) => {
         this.published.push(`${channel} ${Buffer.from(data)}`);

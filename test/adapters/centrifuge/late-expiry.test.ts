@@ -1,5 +1,8 @@
 /** A token that expires after its verification must not stop the client, which can fetch a new one. */
 import t from 'tap';
+import { ClientAccess } from '../../../src/access/client-access.js';
+import { TOKEN_COOKIE } from '../../../src/access/listener-options.js';
+import { Counts, Lines } from '../../listeners/harness.js';
 import { until } from '../../support/until.js';
 import { FakeNode, type FakeSocket } from './fake-node.js';
 import { SECRET, sign } from './servers.js';
@@ -9,8 +12,8 @@ const EXPIRED = { code: 109, message: 'token expired' };
 const RECONNECT = { code: 3005, reason: 'connection expired' };
 
 /** The verifier reads the system's clock. The adapter's clock is ahead, as if a callback had taken that long. */
-async function startNode(callbacks = {}, options = {}) {
-  const node = new FakeNode(callbacks, { token_hmac_secret: SECRET, ...options });
+async function startNode(callbacks = {}, settings = {}) {
+  const node = new FakeNode(callbacks, { token_hmac_secret: SECRET }, settings);
   await node.clock.advance(3_600_000);
   const send = async (socket: FakeSocket, method: string, fields: object) => {
     const replies = node.send(socket, { id: 1, [method]: fields });
@@ -45,6 +48,17 @@ for (const [name, callbacks] of Object.entries(SCRIPTS)) {
     t.equal(node.counts.get('tokens_rejected_total:expired'), 4);
   });
 }
+
+t.test('Centrifugo tokens: a client whose cookie expires during the connect is told to reconnect', async (t) => {
+  const options = Object.entries({ token_hmac_secret: SECRET, [TOKEN_COOKIE]: 'token' });
+  const merged = new Map(options.map(([name, value]) => [name, { label: name, value }]));
+  const { node, send, late } = await startNode({}, { access: new ClientAccess(merged, new Lines(), new Counts()) });
+  const socket = node.open(undefined, [
+    ['cookie', `token=${await late()}`],
+    ['sec-fetch-site', 'same-origin'],
+  ]);
+  t.strictSame(await send(socket, 'connect', {}), RECONNECT);
+});
 
 t.test('Centrifugo tokens: one that expires during the connect is accepted if its expire_at is later', async (t) => {
   const { node, send, late } = await startNode();
