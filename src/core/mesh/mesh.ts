@@ -5,7 +5,7 @@
 import type { Frame, MemberRecord } from '../frames/index.js';
 import type { Consumers } from '../history/consumers/consumers.js';
 import type { Streams } from '../history/streams/streams.js';
-import type { StreamTotals } from '../history/streams/sweeper.js';
+import type { StreamTotals } from '../history/streams/usage.js';
 import type { MeshOptions } from '../mesh-options.js';
 import type { ChannelExplanation, MeshCounts, Phase } from '../monitoring/mesh-status.js';
 import type { PublishObserver } from '../monitoring/publish-observer.js';

@@ -4,10 +4,17 @@
  */
 
 import { RESUMABLE_PREFIX } from '../../channels/internal-names.js';
-import type { ChannelView, LedChannels, StoreTotals } from '../durable/service/led-channels.js';
+import type {
+  ChannelSummary,
+  ChannelView,
+  LedChannels,
+  ScanProgress,
+  StoreTotals,
+} from '../durable/service/led-channels.js';
 import { VisitSchedule } from '../log/visit-schedule.js';
 import type { Lifetime } from './lifetime.js';
 import { decodeState, type StreamState } from './state.js';
+import { STREAM_BYTES, StreamUsage } from './usage.js';
 
 /** The pause after a scan, as a multiple of the time that it took, and its minimum. */
 const SCAN_PAUSE_FACTOR = 4;
@@ -19,19 +26,18 @@ const MIN_PAUSE_MS = 5000;
 const TOLERATED_SHARE = 0.01;
 const PAUSE_PER_STREAM_MS = 10;
 const CHECKS_PER_TICK = 1000;
-/** The approximate size of a stream's head and state, so that empty streams count toward the limit. */
-export const STREAM_BYTES = 512;
 
-export interface StreamTotals {
-  streams: number;
-  bytes: number;
+interface RunningScan {
+  readonly usage: StreamUsage;
+  readonly progress: Pick<ScanProgress, 'covers'>;
 }
 
 export class Sweeper {
   /** The result of the last scan, plus what this node has appended since then. */
-  totals: StreamTotals = { streams: 0, bytes: 0 };
-  /** Likewise, the size of the streams that this node leads, by the user of the client that created them. */
-  private byOwner = new Map<string, number>();
+  usage = new StreamUsage();
+  private running: RunningScan | null = null;
+  /** The streams that this node has created and that no scan has listed yet. A scan lists only what is on disk. */
+  private readonly unlisted = new Map<string, StreamState>();
   private readonly visits = new VisitSchedule();
   private isFirstScan = true;
   /** The earliest start of an urgent scan, and of one that only refreshes the totals. */
@@ -50,22 +56,32 @@ export class Sweeper {
     this.scanned = channels.storeTotals;
   }
 
-  bytesOf(owner: string): number {
-    return this.byOwner.get(owner) ?? 0;
+  /** Counts a stream that this node has created as its leader. Call it before adding the stream's data. */
+  created(channel: string, state: StreamState): void {
+    this.unlisted.set(channel, state);
+    this.usage.totals.streams++;
+    this.add(channel, state, STREAM_BYTES);
   }
 
   /** Counts bytes that this node has stored as the stream's leader. */
   add(channel: string, state: StreamState, bytes: number): void {
-    const { owner } = state;
-    this.totals.bytes += bytes;
+    this.usage.add(state.owner, bytes);
+    this.scanPast(channel)?.add(state.owner, bytes);
+    if (this.unlisted.has(channel)) this.unlisted.set(channel, state);
     this.addedBytes += bytes;
-    if (owner !== undefined) this.byOwner.set(owner, this.bytesOf(owner) + bytes);
     this.checkAfter(channel, this.lifetime.timeUntilDue(state, { idleMs: 0, lastAppendAgeMs: 0 }));
   }
 
   /** Returns the space of a deleted stream to its owner. */
-  deleted({ owner, bytes }: StreamState): void {
-    if (owner !== undefined) this.byOwner.set(owner, Math.max(0, this.bytesOf(owner) - STREAM_BYTES - bytes));
+  deleted(channel: string, { owner, bytes }: StreamState): void {
+    for (const usage of [this.usage, this.scanPast(channel)]) usage?.charge(owner, -STREAM_BYTES - bytes);
+    this.unlisted.delete(channel);
+  }
+
+  /** Returns the usage of the running scan if that scan has already counted the stream, and would therefore miss a change. */
+  private scanPast(channel: string): StreamUsage | null {
+    const { running } = this;
+    return running?.progress.covers(channel) && !this.unlisted.has(channel) ? running.usage : null;
   }
 
   /** Makes the next scan urgent, because the totals have caused a refusal and may be too high. */
@@ -92,34 +108,39 @@ export class Sweeper {
   private scan(startedAt: number): void {
     const { channels } = this;
     const wasSettled = channels.isSettled;
-    const totals = { streams: 0, bytes: 0 };
-    const byOwner = new Map<string, number>();
+    const usage = new StreamUsage();
     this.restUntil = Number.POSITIVE_INFINITY;
     this.scanned = channels.storeTotals;
     this.addedBytes = 0;
     this.hasRefused = false;
     this.visits.beginScan();
-    channels.scanPrefix(RESUMABLE_PREFIX, {
+    const progress = channels.scanPrefix(RESUMABLE_PREFIX, {
       visit: (page) => {
-        for (const { channel, head, bytes } of page) {
-          const isEmpty = head.firstOffset > head.lastOffset;
-          totals.streams += isEmpty ? 0 : 1;
-          totals.bytes += STREAM_BYTES + (isEmpty ? 0 : bytes);
-          // An empty channel has an attachment only if a leader of release 0.5, in an earlier term, deleted its stream.
-          const state = (!isEmpty || this.isFirstScan) && channels.leads(channel) ? this.check(channel) : null;
-          if (state?.owner !== undefined)
-            byOwner.set(state.owner, (byOwner.get(state.owner) ?? 0) + STREAM_BYTES + state.bytes);
-        }
+        for (const summary of page) this.count(usage, summary);
       },
       end: () => {
         const now = channels.context.clock.now();
-        this.totals = totals;
-        this.byOwner = byOwner;
+        usage.totals.streams += this.unlisted.size;
+        for (const { owner, bytes } of this.unlisted.values()) usage.add(owner, STREAM_BYTES + bytes);
+        this.usage = usage;
+        this.running = null;
         this.isFirstScan &&= !wasSettled;
         this.restUntil = now + Math.max(MIN_PAUSE_MS, SCAN_PAUSE_FACTOR * (now - startedAt));
-        this.refreshAt = now + PAUSE_PER_STREAM_MS * totals.streams;
+        this.refreshAt = now + PAUSE_PER_STREAM_MS * usage.totals.streams;
       },
     });
+    this.running = { usage, progress };
+  }
+
+  private count(usage: StreamUsage, { channel, head, bytes }: ChannelSummary): void {
+    const isEmpty = head.firstOffset > head.lastOffset && !this.unlisted.has(channel);
+    this.unlisted.delete(channel);
+    // An empty channel has an attachment only if a leader of release 0.5, in an earlier term, deleted its stream.
+    const state = (!isEmpty || this.isFirstScan) && this.channels.leads(channel) ? this.check(channel) : null;
+    usage.totals.streams += isEmpty ? 0 : 1;
+    // The state also covers the writes that were not on disk when the page was read.
+    usage.totals.bytes += STREAM_BYTES + (isEmpty ? 0 : Math.max(bytes, state?.bytes ?? 0));
+    if (state !== null) usage.charge(state.owner, STREAM_BYTES + state.bytes);
   }
 
   /** Passes on the stream if it is due, and schedules its next check. Returns its state. */

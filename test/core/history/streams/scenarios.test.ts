@@ -2,15 +2,17 @@
 
 import t from 'tap';
 import type { Failure, Page, Write, Written } from '../../../../src/core/history/streams/requests.js';
+import { ENTRY_BYTES } from '../../../../src/core/history/streams/state.js';
+import { STREAM_BYTES } from '../../../../src/core/history/streams/usage.js';
 import { type DurableScenario, quietScenario } from '../../../../src/sim/durable/scenario.js';
 import { DurableSimulation } from '../../../../src/sim/durable/simulation.js';
 import { StreamWorkload } from '../../../../src/sim/durable/workloads/stream-workload.js';
 import type { SimNode } from '../../../../src/sim/world/sim-node.js';
 import { watchDeletions } from '../../../sim/stages/deletion-watch.js';
 
-/** A quiet cluster of three nodes with helpers that wait for each result. */
-function stage(tuning: DurableScenario['tuning'] = {}) {
-  const quiet = quietScenario();
+/** A quiet cluster with helpers that wait for each result. */
+function stage(tuning: DurableScenario['tuning'] = {}, nodes = 3) {
+  const quiet = quietScenario({ nodes });
   const sim = new DurableSimulation({ ...quiet, tuning: { ...quiet.tuning, ...tuning } });
   const { cluster, time } = sim;
   const boot = (): void => {
@@ -31,6 +33,7 @@ function stage(tuning: DurableScenario['tuning'] = {}) {
   return {
     sim,
     boot,
+    write,
     create: (name: string, ttlSeconds: number | null) =>
       write(name, {
         op: 'create',
@@ -78,6 +81,45 @@ t.test('Resumable streams: a read extends the TTL even if its leader is then los
   t.strictSame(outcomes(), ['page']);
   sim.runFor(330_000);
   t.strictSame(outcomes(), ['not_found']);
+});
+
+t.test('Resumable streams: the quotas count the writes and deletions during a scan', async (t) => {
+  const { sim, write, remove } = stage({}, 1);
+  const { store } = sim.cluster.sites[0].disk;
+  const list = store.list.bind(store);
+  store.list = (after, limit, done, options) =>
+    list(after, limit, (page) => sim.time.at(sim.time.now + 1500, store.host, () => done(page)), options);
+
+  const sizes = new Map<string, number>();
+  const total = (): number => [...sizes.values()].reduce((sum, bytes) => sum + bytes, 0);
+  const CREATE = { op: 'create', settings: { contentType: '', format: '', ttlSeconds: null, expiresAt: null } };
+  const APPEND = { op: 'append', format: '', producer: null, seq: null };
+  const outcomes = new Set<string>();
+  /** Tries each write with a quota that is one byte too small, and then with the exact quota. */
+  const fill = (name: string): void => {
+    const [action, bytes] = sizes.has(name) ? [APPEND, 10] : [CREATE, STREAM_BYTES + 10];
+    const attempt = (maxBytes: number) =>
+      write(name, { ...action, close: false, client: { user: 'ann', maxBytes, share: 1 } } as Write);
+    outcomes.add(`${attempt(total() + bytes - 1)}, ${attempt(total() + bytes)}`);
+    sizes.set(name, (sizes.get(name) ?? 0) + bytes + ENTRY_BYTES);
+    const totals = sim.cluster.nodes[0].mesh.streamTotals();
+    if (totals.bytes < total() || totals.streams < sizes.size) outcomes.add('a total is too low');
+  };
+  const drop = (name: string): void => {
+    remove(name);
+    sizes.delete(name);
+  };
+  for (let step = 0; step < 60; step++) {
+    // The scan reaches the first and the last name on different pages.
+    for (const name of ['a', 'z', `m${step}`, `m${Math.max(0, step - 1)}`]) fill(name);
+    if (step % 2 === 1) drop(step % 8 === 1 ? 'a' : `m${step - 1}`);
+    if (step > 30) {
+      fill(`brief${step}`);
+      drop(`brief${step}`);
+    }
+    sim.runFor(400);
+  }
+  t.strictSame([...outcomes], ['node_full, written']);
 });
 
 t.test('Resumable streams: are unavailable, not missing, without a majority', async (t) => {

@@ -190,7 +190,7 @@ export class LedChannels {
   }
 
   /** Visits the stored channels whose names begin with a prefix. */
-  scanPrefix(prefix: string, visitor: ScanVisitor): void {
-    this.term.scan.narrowedTo(prefix).join(visitor);
+  scanPrefix(prefix: string, visitor: ScanVisitor): Pick<ScanProgress, 'covers'> {
+    return this.term.scan.narrowedTo(prefix).join(visitor);
   }
 }
