@@ -27,13 +27,19 @@ const TOLERATED_SHARE = 0.01;
 const PAUSE_PER_STREAM_MS = 10;
 const CHECKS_PER_TICK = 1000;
 
+interface FoundStream {
+  readonly view: ChannelView;
+  /** Null if only the remains of a deleted stream are left. */
+  readonly state: StreamState | null;
+}
+
 interface RunningScan {
   readonly usage: StreamUsage;
   readonly progress: Pick<ScanProgress, 'covers'>;
 }
 
 export class Sweeper {
-  /** The result of the last scan, plus what this node has appended since then. */
+  /** The result of the last scan, updated with the writes that this node has led since then. */
   usage = new StreamUsage();
   private running: RunningScan | null = null;
   /** The streams that this node has created and that no scan has listed yet. A scan lists only what is on disk. */
@@ -66,20 +72,21 @@ export class Sweeper {
   /** Counts bytes that this node has stored as the stream's leader. */
   add(channel: string, state: StreamState, bytes: number): void {
     this.usage.add(state.owner, bytes);
-    this.scanPast(channel)?.add(state.owner, bytes);
+    this.scanUsageWith(channel)?.add(state.owner, bytes);
     if (this.unlisted.has(channel)) this.unlisted.set(channel, state);
     this.addedBytes += bytes;
     this.checkAfter(channel, this.lifetime.timeUntilDue(state, { idleMs: 0, lastAppendAgeMs: 0 }));
   }
 
-  /** Returns the space of a deleted stream to its owner. */
+  /** Returns the space of a deleted stream to its owner. The node's totals fall when a scan ends. */
   deleted(channel: string, { owner, bytes }: StreamState): void {
-    for (const usage of [this.usage, this.scanPast(channel)]) usage?.charge(owner, -STREAM_BYTES - bytes);
+    this.usage.charge(owner, -STREAM_BYTES - bytes);
+    this.scanUsageWith(channel)?.add(owner, -STREAM_BYTES - bytes, -1);
     this.unlisted.delete(channel);
   }
 
   /** Returns the usage of the running scan if that scan has already counted the stream, and would therefore miss a change. */
-  private scanPast(channel: string): StreamUsage | null {
+  private scanUsageWith(channel: string): StreamUsage | null {
     const { running } = this;
     return running?.progress.covers(channel) && !this.unlisted.has(channel) ? running.usage : null;
   }
@@ -92,7 +99,7 @@ export class Sweeper {
   /** Runs about once per second. */
   tick(): void {
     const now = this.channels.context.clock.now();
-    for (const channel of this.visits.takeDue(now, CHECKS_PER_TICK)) this.check(channel);
+    for (const channel of this.visits.takeDue(now, CHECKS_PER_TICK)) this.check(channel, this.find(channel));
     if (now >= this.restUntil && this.needsScan(now)) this.scan(now);
   }
 
@@ -120,8 +127,7 @@ export class Sweeper {
       },
       end: () => {
         const now = channels.context.clock.now();
-        usage.totals.streams += this.unlisted.size;
-        for (const { owner, bytes } of this.unlisted.values()) usage.add(owner, STREAM_BYTES + bytes);
+        for (const { owner, bytes } of this.unlisted.values()) usage.add(owner, STREAM_BYTES + bytes, 1);
         this.usage = usage;
         this.running = null;
         this.isFirstScan &&= !wasSettled;
@@ -133,25 +139,34 @@ export class Sweeper {
   }
 
   private count(usage: StreamUsage, { channel, head, bytes }: ChannelSummary): void {
+    // The page can predate the creation of an unlisted stream, and show the empty log of a deleted one.
     const isEmpty = head.firstOffset > head.lastOffset && !this.unlisted.has(channel);
     this.unlisted.delete(channel);
     // An empty channel has an attachment only if a leader of release 0.5, in an earlier term, deleted its stream.
-    const state = (!isEmpty || this.isFirstScan) && this.channels.leads(channel) ? this.check(channel) : null;
+    const found = (!isEmpty || this.isFirstScan) && this.channels.leads(channel) ? this.find(channel) : null;
+    const state = found?.state;
     usage.totals.streams += isEmpty ? 0 : 1;
     // The state also covers the writes that were not on disk when the page was read.
     usage.totals.bytes += STREAM_BYTES + (isEmpty ? 0 : Math.max(bytes, state?.bytes ?? 0));
-    if (state !== null) usage.charge(state.owner, STREAM_BYTES + state.bytes);
+    if (state) usage.charge(state.owner, STREAM_BYTES + state.bytes);
+    // This can delete the stream, so it must have been counted first.
+    this.check(channel, found);
   }
 
-  /** Passes on the stream if it is due, and schedules its next check. Returns its state. */
-  private check(channel: string): StreamState | null {
+  /** Returns the newest state of a channel, or null if it holds nothing. */
+  private find(channel: string): FoundStream | null {
     const view = this.channels.peek(channel);
     if (view === null || (view.head.firstOffset > view.head.lastOffset && view.attachments.size === 0)) return null;
-    const state = decodeState(view.attachments);
+    return { view, state: decodeState(view.attachments) };
+  }
+
+  /** Passes on the stream if it is due, and schedules its next check. */
+  private check(channel: string, found: FoundStream | null): void {
+    if (found === null) return;
+    const { view, state } = found;
     const isDue = state === null || this.isDue(channel, view, state);
     this.checkAfter(channel, isDue ? 0 : this.lifetime.timeUntilDue(state, view));
     if (isDue) this.due(channel);
-    return state;
   }
 
   /** An overdue stream may be waiting for a new leader's grace period or for its purge, so it is checked again. */

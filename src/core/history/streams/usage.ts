@@ -18,7 +18,9 @@ export class StreamUsage {
     return this.byOwner.get(owner) ?? 0;
   }
 
-  add(owner: string | undefined, bytes: number): void {
+  /** Changes both the totals and the owner's share. */
+  add(owner: string | undefined, bytes: number, streams = 0): void {
+    this.totals.streams += streams;
     this.totals.bytes += bytes;
     this.charge(owner, bytes);
   }

@@ -10,6 +10,10 @@ import { StreamWorkload } from '../../../../src/sim/durable/workloads/stream-wor
 import type { SimNode } from '../../../../src/sim/world/sim-node.js';
 import { watchDeletions } from '../../../sim/stages/deletion-watch.js';
 
+const SETTINGS = { contentType: '', format: '', ttlSeconds: null, expiresAt: null };
+const CREATE: Write = { op: 'create', settings: SETTINGS, close: false };
+const APPEND: Write = { op: 'append', format: '', producer: null, seq: null, close: false };
+
 /** A quiet cluster with helpers that wait for each result. */
 function stage(tuning: DurableScenario['tuning'] = {}, nodes = 3) {
   const quiet = quietScenario({ nodes });
@@ -27,19 +31,29 @@ function stage(tuning: DurableScenario['tuning'] = {}, nodes = 3) {
     sim.waitFor(() => (results.length > 0 ? null : 'the request has no result'));
     return results[0];
   };
-  const write = (name: string, action: Write) =>
-    ask<Written | Failure>(({ mesh }, done) => mesh.streams.write(name, action, new Uint8Array(10), done)).outcome;
+  const write = (name: string, action: Write, bytes = 10) =>
+    ask<Written | Failure>(({ mesh }, done) => mesh.streams.write(name, action, new Uint8Array(bytes), done)).outcome;
   boot();
   return {
     sim,
     boot,
     write,
+    /** Delays each page that the first node lists, and returns the number of pages that it has received. */
+    slowDownScans: () => {
+      const { store } = cluster.sites[0].disk;
+      const list = store.list.bind(store);
+      const listed = { pages: 0 };
+      store.list = (after, limit, done, options) => {
+        const deliver = (page) => {
+          listed.pages++;
+          done(page);
+        };
+        list(after, limit, (page) => time.at(time.now + 1500, store.host, () => deliver(page)), options);
+      };
+      return listed;
+    },
     create: (name: string, ttlSeconds: number | null) =>
-      write(name, {
-        op: 'create',
-        settings: { contentType: '', format: '', ttlSeconds, expiresAt: null },
-        close: false,
-      }),
+      write(name, { ...CREATE, settings: { ...SETTINGS, ttlSeconds } }),
     remove: (name: string) => write(name, { op: 'delete' }),
     read: (name: string, from: 'start' | 'head' = 'start') =>
       ask<Page | Failure>(({ mesh }, done) => mesh.streams.read(name, from, done)).outcome,
@@ -84,22 +98,17 @@ t.test('Resumable streams: a read extends the TTL even if its leader is then los
 });
 
 t.test('Resumable streams: the quotas count the writes and deletions during a scan', async (t) => {
-  const { sim, write, remove } = stage({}, 1);
-  const { store } = sim.cluster.sites[0].disk;
-  const list = store.list.bind(store);
-  store.list = (after, limit, done, options) =>
-    list(after, limit, (page) => sim.time.at(sim.time.now + 1500, store.host, () => done(page)), options);
+  const { sim, write, remove, slowDownScans } = stage({}, 1);
+  slowDownScans();
 
   const sizes = new Map<string, number>();
   const total = (): number => [...sizes.values()].reduce((sum, bytes) => sum + bytes, 0);
-  const CREATE = { op: 'create', settings: { contentType: '', format: '', ttlSeconds: null, expiresAt: null } };
-  const APPEND = { op: 'append', format: '', producer: null, seq: null };
   const outcomes = new Set<string>();
   /** Tries each write with a quota that is one byte too small, and then with the exact quota. */
   const fill = (name: string): void => {
     const [action, bytes] = sizes.has(name) ? [APPEND, 10] : [CREATE, STREAM_BYTES + 10];
     const attempt = (maxBytes: number) =>
-      write(name, { ...action, close: false, client: { user: 'ann', maxBytes, share: 1 } } as Write);
+      write(name, { ...action, client: { user: 'ann', maxBytes, share: 1 } } as Write);
     outcomes.add(`${attempt(total() + bytes - 1)}, ${attempt(total() + bytes)}`);
     sizes.set(name, (sizes.get(name) ?? 0) + bytes + ENTRY_BYTES);
     const totals = sim.cluster.nodes[0].mesh.streamTotals();
@@ -120,6 +129,25 @@ t.test('Resumable streams: the quotas count the writes and deletions during a sc
     sim.runFor(400);
   }
   t.strictSame([...outcomes], ['node_full, written']);
+});
+
+t.test('Resumable streams: a scan ends with the current totals if streams change between its pages', async (t) => {
+  const { sim, write, remove, slowDownScans } = stage({}, 1);
+  for (const name of ['a', 'y', 'z']) write(name, CREATE, 4000);
+  remove('y');
+  sim.runFor(12_000);
+  const listed = slowDownScans();
+  write('z', APPEND, 1000);
+  sim.waitFor(() => (listed.pages === 1 ? null : 'the scan has not begun'));
+  sim.runFor(200);
+  // The scan has counted `a`, and has read the page with the others.
+  remove('a');
+  for (const name of ['a', 'y']) write(name, CREATE, 1000);
+  write('z', APPEND, 1000);
+  sim.waitFor(() => (listed.pages === 2 ? null : 'the scan has not ended'));
+  // Five writes have data. The empty first entry of the deleted `a` counts until the next scan.
+  const bytes = 3 * STREAM_BYTES + 8000 + 6 * ENTRY_BYTES;
+  t.strictSame(sim.cluster.nodes[0].mesh.streamTotals(), { streams: 3, bytes });
 });
 
 t.test('Resumable streams: are unavailable, not missing, without a majority', async (t) => {
