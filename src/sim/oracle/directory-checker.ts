@@ -9,6 +9,7 @@
 
 import { isPatternName } from '../../core/channels/pattern.js';
 import type { Frame } from '../../core/frames/index.js';
+import { serialCompare } from '../../core/membership/member.js';
 import type { SimNode } from '../world/sim-node.js';
 import { type DeliveryModel, NEVER, type SimSubscriber } from './delivery-model.js';
 
@@ -83,9 +84,20 @@ export class DirectoryChecker {
   private compare(owner: SimNode, member: SimNode, channel: string): void {
     const { owners, route } = owner.mesh.explain(channel);
     if (!owners.includes(owner.nodeId) || route.some(({ nodeId }) => nodeId === member.nodeId)) return;
+    if (isRejoining(owner, member)) return;
     const text = `owner ${owner.name} has a sync barrier from ${member.name} but no route entry for its acknowledged subscription`;
     this.oracle.reportViolation('synced directory is complete', text, channel);
   }
+}
+
+/**
+ * Returns true if the member has declared the owner dead and admitted its next generation, which the owner has yet to put into
+ * its own view. A busy owner does that only at the end of its event-loop iteration. Until then, it is still the dead generation.
+ */
+function isRejoining(owner: SimNode, member: SimNode): boolean {
+  const generationIn = ({ mesh }: SimNode): number =>
+    mesh.components.peers.view.members.find(({ nodeId }) => nodeId === owner.nodeId)!.gen;
+  return serialCompare(generationIn(member), generationIn(owner)) > 0;
 }
 
 /** Returns the instance IDs of the members in the node's view that it has been connected to. */

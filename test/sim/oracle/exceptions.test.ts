@@ -9,6 +9,7 @@ import { hostOf } from '../../../src/sim/memory-maps.js';
 import { SimSubscriber } from '../../../src/sim/oracle/delivery-model.js';
 import { replicaMismatch } from '../../../src/sim/oracle/history-checker.js';
 import { HISTORY, HistoryStage } from '../stages/history-stage.js';
+import { Stage } from '../stages/stage.js';
 import { at, type Mistake, RECOVERABLE, rejectedPosition, Scene, VICTIM } from './exceptions-helpers.js';
 
 function messageOf(channel: string, id: number, offset: number): Message {
@@ -453,3 +454,20 @@ t.test('Simulator: a pattern may miss a message without a gap only if the partit
     t.strictSame(failures, end === 'heals' ? ['no silent loss'] : []);
   }
 });
+
+t.test(
+  'Simulator: an owner may lack a route only while its view has a generation that was declared dead',
+  async (t) => {
+    const violations = (generationsAhead: number): string[] => {
+      const stage = new Stage({ nodes: 2 }).ready();
+      stage.subscribed(1, 'c0');
+      const [owner, member] = [stage.node(0), stage.node(1)];
+      owner.mesh.components.channels.find('c0').rows = [];
+      const { members } = member.mesh.components.peers.view;
+      members[0] = { ...members[0], gen: members[0].gen + generationsAhead };
+      stage.sim.directoryChecker.check([owner, member]);
+      return stage.sim.oracle.violations.map(({ invariant }) => invariant);
+    };
+    t.strictSame([violations(1), violations(0)], [[], ['synced directory is complete']]);
+  },
+);
