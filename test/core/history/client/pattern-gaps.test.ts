@@ -59,6 +59,19 @@ t.test('Pattern subscribers: get a gap on a node that has not learned the term b
   }
 });
 
+t.test('Pattern subscribers: get a gap on a node that started alone, after the others have restarted', async (t) => {
+  const stage = new DurableStage({ tuning: DEFAULTS });
+  const { cluster, replicas } = stage;
+  const [gateway] = cluster.gateways;
+  cluster.start(gateway, []);
+  const seen = listen(stage.run(2000), gateway);
+  t.not(stage.publish(replicas[0]), null);
+  stage.crash(...replicas);
+  for (const site of replicas) cluster.start(site, [...replicas, gateway]);
+  stage.run(15_000);
+  t.strictSame(seen, { messages: 0, gaps: [null] });
+});
+
 t.test('Pattern subscribers: get a gap on a frozen leader that has missed a term', async (t) => {
   const { stage, replicas } = start();
   const { gaps } = listen(stage, replicas[0]);

@@ -1,6 +1,7 @@
 /** The state of durable history as the coordinator last reported it. Members without a data directory have it too. */
 
 import type { CoreContext } from '../../../context.js';
+import type { Session } from '../../../peers/peer.js';
 import type { GroupOwner } from '../../leader/group.js';
 import { Placement } from '../model/placement.js';
 import { type Disk, nodeIdsOf, storingMembers } from '../model/roster.js';
@@ -107,6 +108,13 @@ export class ClusterState {
     const placement = this.unchecked.get(nodeId) ?? null;
     this.unchecked.delete(nodeId);
     this.leaderLost(nodeId, placement);
+  }
+
+  /** Called when a session with a node that has a disk begins. */
+  diskConnected({ peerReady }: Session): void {
+    this.lostLeaders.diskConnected();
+    // A joining node leads nothing, and it becomes ready only after it has a session with this one.
+    if (peerReady) this.wasCutOff();
   }
 
   sessionLost(nodeId: string): void {

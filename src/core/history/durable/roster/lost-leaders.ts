@@ -15,16 +15,25 @@ import { nodeIdsOf, openRosters, type Roster, storingMembers } from '../model/ro
 export class LostLeaders {
   /** While a gap is postponed, the last placement before a leader was lost. */
   private pending: { readonly before: Placement; readonly cancel: Cancel } | null = null;
+  /** True once a node with a disk has connected while this node was serving clients. */
+  private hasMetDiskWhileReady = false;
 
   constructor(
     private readonly context: Pick<CoreContext, 'clock' | 'timeouts' | 'selfId'>,
     private readonly owner: Pick<GroupOwner, 'host' | 'checkPatterns'>,
   ) {}
 
-  /** Called for the first term that this node learns of. It may have had pattern subscribers during the earlier ones. */
+  diskConnected(): void {
+    this.hasMetDiskWhileReady ||= this.owner.host.phase === 'ready';
+  }
+
+  /**
+   * Called for the first term that this node learns of. It may have had pattern subscribers during the earlier ones. If it
+   * started without the other disks, their leaders knew nothing of those subscribers, and may have restarted since.
+   */
   firstTermBegan(next: Placement): void {
     const [oldest] = openRosters(next.definition.log);
-    const isKnown = oldest !== undefined && oldest.number < next.number;
+    const isKnown = oldest !== undefined && oldest.number < next.number && !this.hasMetDiskWhileReady;
     if (isKnown ? mayHaveLostLeader(oldest, next) : next.number > 1) this.notify(next);
   }
 
