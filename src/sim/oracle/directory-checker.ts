@@ -91,8 +91,8 @@ export class DirectoryChecker {
 }
 
 /**
- * Returns true if the member has declared the owner dead and admitted its next generation, which the owner has yet to put into
- * its own view. A busy owner does that only at the end of its event-loop iteration. Until then, it is still the dead generation.
+ * Returns true if the member's view has a newer generation of the owner than the owner's own view. The owner was declared dead,
+ * so the guarantee allows a loss until it installs its new view at the end of its event-loop iteration.
  */
 function isRejoining(owner: SimNode, member: SimNode): boolean {
   const generationIn = ({ mesh }: SimNode): number =>

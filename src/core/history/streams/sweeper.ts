@@ -72,7 +72,7 @@ export class Sweeper {
   /** Counts bytes that this node has stored as the stream's leader. */
   add(channel: string, state: StreamState, bytes: number): void {
     this.usage.add(state.owner, bytes);
-    this.scanUsageWith(channel)?.add(state.owner, bytes);
+    this.scanUsageIfCounted(channel)?.add(state.owner, bytes);
     if (this.unlisted.has(channel)) this.unlisted.set(channel, state);
     this.addedBytes += bytes;
     this.checkAfter(channel, this.lifetime.timeUntilDue(state, { idleMs: 0, lastAppendAgeMs: 0 }));
@@ -81,12 +81,12 @@ export class Sweeper {
   /** Returns the space of a deleted stream to its owner. The node's totals fall when a scan ends. */
   deleted(channel: string, { owner, bytes }: StreamState): void {
     this.usage.charge(owner, -STREAM_BYTES - bytes);
-    this.scanUsageWith(channel)?.add(owner, -STREAM_BYTES - bytes, -1);
+    this.scanUsageIfCounted(channel)?.add(owner, -STREAM_BYTES - bytes, -1);
     this.unlisted.delete(channel);
   }
 
   /** Returns the usage of the running scan if that scan has already counted the stream, and would therefore miss a change. */
-  private scanUsageWith(channel: string): StreamUsage | null {
+  private scanUsageIfCounted(channel: string): StreamUsage | null {
     const { running } = this;
     return running?.progress.covers(channel) && !this.unlisted.has(channel) ? running.usage : null;
   }
@@ -139,7 +139,7 @@ export class Sweeper {
   }
 
   private count(usage: StreamUsage, { channel, head, bytes }: ChannelSummary): void {
-    // The page can predate the creation of an unlisted stream, and show the empty log of a deleted one.
+    // A stream that was re-created after this page was read still appears empty in it.
     const isEmpty = head.firstOffset > head.lastOffset && !this.unlisted.has(channel);
     this.unlisted.delete(channel);
     // An empty channel has an attachment only if a leader of release 0.5, in an earlier term, deleted its stream.
@@ -149,7 +149,7 @@ export class Sweeper {
     // The state also covers the writes that were not on disk when the page was read.
     usage.totals.bytes += STREAM_BYTES + (isEmpty ? 0 : Math.max(bytes, state?.bytes ?? 0));
     if (state) usage.charge(state.owner, STREAM_BYTES + state.bytes);
-    // This can delete the stream, so it must have been counted first.
+    // `check` can delete the stream and subtract its size, so it must follow the counting.
     this.check(channel, found);
   }
 

@@ -28,13 +28,15 @@ export class LostLeaders {
   }
 
   /**
-   * Called for the first term that this node learns of. It may have had pattern subscribers during the earlier ones. If it
-   * started without the other disks, their leaders knew nothing of those subscribers, and may have restarted since.
+   * Reports a gap if pattern subscribers may have missed messages before the first term that this node learns of. If this node
+   * was ready before it connected to a node with a disk, earlier leaders did not know its subscribers. Those leaders cannot
+   * report that loss if they have restarted since.
    */
   firstTermBegan(next: Placement): void {
     const [oldest] = openRosters(next.definition.log);
-    const isKnown = oldest !== undefined && oldest.number < next.number && !this.hasMetDiskWhileReady;
-    if (isKnown ? mayHaveLostLeader(oldest, next) : next.number > 1) this.notify(next);
+    const knowsEarlierRoster = oldest !== undefined && oldest.number < next.number;
+    const canDecide = knowsEarlierRoster && !this.hasMetDiskWhileReady;
+    if (canDecide ? mayHaveLostLeader(oldest, next) : next.number > 1) this.notify(next);
   }
 
   /** `changed` is the list of the term `next`, if it has one. */
