@@ -49,7 +49,7 @@ for (const [name, callbacks] of Object.entries(SCRIPTS)) {
   });
 }
 
-t.test('Centrifugo tokens: a client whose cookie expires during the connect is told to reconnect', async (t) => {
+t.test('Centrifugo tokens: a client whose cookie expires during the connect is closed with code 3005', async (t) => {
   const options = Object.entries({ token_hmac_secret: SECRET, [TOKEN_COOKIE]: 'token' });
   const merged = new Map(options.map(([name, value]) => [name, { label: name, value }]));
   const { node, send, late } = await startNode({}, { access: new ClientAccess(merged, new Lines(), new Counts()) });

@@ -29,7 +29,7 @@ const CHECKS_PER_TICK = 1000;
 
 interface FoundStream {
   readonly view: ChannelView;
-  /** Null if only the remains of a deleted stream are left. */
+  /** Null if the stream was deleted, but its channel still has entries or attachments. */
   readonly state: StreamState | null;
 }
 
@@ -153,7 +153,7 @@ export class Sweeper {
     this.check(channel, found);
   }
 
-  /** Returns the newest state of a channel, or null if it holds nothing. */
+  /** Returns the newest state of a channel, or null if it has no entries and no attachments. */
   private find(channel: string): FoundStream | null {
     const view = this.channels.peek(channel);
     if (view === null || (view.head.firstOffset > view.head.lastOffset && view.attachments.size === 0)) return null;
