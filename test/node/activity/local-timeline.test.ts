@@ -9,6 +9,9 @@ import { recordTime } from '../../../src/runtime/record-time.js';
 
 const ERASE_INTERVAL_MS = 600_000;
 
+// A search corrects the times of its events if the system clock has stepped since the process started.
+t.beforeEach((t) => void t.intercept(Date, 'now', { value: () => Math.floor(recordTime()) }));
+
 t.test('LocalTimeline: erases the expired records every ten minutes', async (t) => {
   const intervals = t.capture(globalThis, 'setInterval', setInterval);
   const records = new Records(0);

@@ -8,6 +8,7 @@ import { RETENTION_MS, Records, timelineBytes } from '../../../src/node/activity
 import { findConnections, findMessages } from '../../../src/node/activity/timeline/search.js';
 import { Trace } from '../../../src/node/activity/trace.js';
 import { Tracer } from '../../../src/node/activity/tracer.js';
+import { recordTime } from '../../../src/runtime/record-time.js';
 
 const MIB = 2 ** 20;
 const SENT = summarize(0, 1, NO_COUNTS);
@@ -34,6 +35,9 @@ const connections = (records: Records, target: object) =>
   finish(findConnections(records, { ...NOBODY, ...target }, { from: 1, to: 1000 }, []));
 const messages = (records: Records, target: object, channels: string[] = [], from = 1, to = 1000) =>
   finish(findMessages(records, { ...NOBODY, ...target }, { from, to }, { channels, hosts: [] }));
+
+// A search corrects the times of its events if the system clock has stepped since the process started.
+t.beforeEach((t) => void t.intercept(Date, 'now', { value: () => Math.floor(recordTime()) }));
 
 t.test('Records: a busy channel keeps its latest publishes, reports the loss, and spares other channels', async (t) => {
   const records = new Records(MIB);
