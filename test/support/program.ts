@@ -22,3 +22,13 @@ export const USUAL_DEADLINES = { ...LONG_TIMEOUTS, LUMESH_INTERNAL_TUNING: USUAL
  */
 export const NODE =
   process.platform === 'win32' ? process.execPath : fileURLToPath(new URL('../../build/node', import.meta.url));
+
+/**
+ * Returns the Node.js flags for a node with a heap of this many MB. They restore V8's initial sizes, which `NODE` raises.
+ * Otherwise, V8 would start to collect only when the heap is almost full, and garbage could end the process.
+ */
+export const heapFlags = (megabytes: number): string[] => [
+  `--max-old-space-size=${megabytes}`,
+  '--initial-old-space-size=0',
+  '--min-semi-space-size=0',
+];

@@ -6,7 +6,7 @@ import { SeededRandom } from '../../../src/sim/world/random.js';
 import type { Addresses } from '../../processes/process.js';
 import { temporaryDirectory } from '../../support/directories.js';
 import { IS_FALLBACK, NEEDS_UWS } from '../../support/engine.js';
-import { LONG_TIMEOUTS, MAIN, NODE } from '../../support/program.js';
+import { heapFlags, LONG_TIMEOUTS, MAIN, NODE } from '../../support/program.js';
 import fc from '../../support/property.js';
 import { until } from '../../support/until.js';
 import { LOADS, Target } from './loads.js';
@@ -49,7 +49,7 @@ const settings = [
 const child = fork(MAIN, ['start', ...settings.flatMap((setting) => ['--set', setting])], {
   silent: true,
   execPath: NODE,
-  execArgv: ['--max-old-space-size=160'],
+  execArgv: heapFlags(160),
   env: { PATH: process.env.PATH, ...LONG_TIMEOUTS },
 });
 t.teardown(() => child.kill('SIGKILL'));

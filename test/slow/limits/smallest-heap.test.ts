@@ -3,7 +3,7 @@ import { fork } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import t from 'tap';
-import { MAIN, NODE } from '../../support/program.js';
+import { heapFlags, MAIN, NODE } from '../../support/program.js';
 
 t.setTimeout(300_000);
 
@@ -16,7 +16,7 @@ t.test('Smallest heap: the node evicts idempotency keys before they fill the hea
   const child = fork(MAIN, ['start', ...settings.flatMap((setting) => ['--set', setting])], {
     stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
     execPath: NODE,
-    execArgv: ['--max-old-space-size=64'],
+    execArgv: heapFlags(64),
     env: { PATH: process.env.PATH },
   });
   t.teardown(() => child.kill('SIGKILL'));

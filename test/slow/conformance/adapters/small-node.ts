@@ -3,7 +3,7 @@ import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import type { Test } from 'tap';
 import type { Addresses } from '../../../processes/process.js';
-import { LONG_TIMEOUTS, MAIN, NODE } from '../../../support/program.js';
+import { heapFlags, LONG_TIMEOUTS, MAIN, NODE } from '../../../support/program.js';
 
 export const MIB = 1024 * 1024;
 /** Lets the test ask for the resident memory, on every system. */
@@ -27,7 +27,7 @@ export async function startSmallNode(t: Test, directory: string, settings: objec
   const child = fork(MAIN, ['start', ...flags.flatMap((flag) => ['--set', flag])], {
     silent: true,
     execPath: NODE,
-    execArgv: ['--max-old-space-size=64', '--import', REPORT_MEMORY],
+    execArgv: [...heapFlags(64), '--import', REPORT_MEMORY],
     env: { PATH: process.env.PATH, ...LONG_TIMEOUTS },
   });
   let output = '';
