@@ -9,7 +9,7 @@ import { recordTime } from '../../../src/runtime/record-time.js';
 
 const ERASE_INTERVAL_MS = 600_000;
 
-// A search corrects the times of its events if the system clock has stepped since the process started.
+// Makes the system clock follow `recordTime`, because a search shifts its results by any difference between the two.
 t.beforeEach((t) => void t.intercept(Date, 'now', { value: () => Math.floor(recordTime()) }));
 
 t.test('LocalTimeline: erases the expired records every ten minutes', async (t) => {

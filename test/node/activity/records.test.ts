@@ -36,7 +36,7 @@ const connections = (records: Records, target: object) =>
 const messages = (records: Records, target: object, channels: string[] = [], from = 1, to = 1000) =>
   finish(findMessages(records, { ...NOBODY, ...target }, { from, to }, { channels, hosts: [] }));
 
-// A search corrects the times of its events if the system clock has stepped since the process started.
+// Makes the system clock follow `recordTime`, because a search shifts its results by any difference between the two.
 t.beforeEach((t) => void t.intercept(Date, 'now', { value: () => Math.floor(recordTime()) }));
 
 t.test('Records: a busy channel keeps its latest publishes, reports the loss, and spares other channels', async (t) => {
