@@ -3,33 +3,39 @@
  * has remote users, but a listener accepts other machines by default, and a proxy needs no setting either.
  */
 import type { Config } from '../config/schema.js';
-import { publishedSecrets } from '../config/validation/published-secrets.js';
-import { remedyFor } from '../config/validation/secrets.js';
+import { type PublishedSecret, publishedSecrets } from '../config/validation/published-secrets.js';
 import { isInsecure } from './listener-state.js';
 import { describeRemote } from './remote-client.js';
 
+/**
+ * Returns the published secrets that limit a node to its own machine. `clients.insecure` declares that only this machine
+ * reaches the node, although the peers' addresses are not loopback.
+ */
+export const restrictingSecrets = (config: Config): PublishedSecret[] =>
+  isInsecure(config) ? [] : publishedSecrets(config);
+
+export const describeRefusal = ({ path, remedy }: PublishedSecret, refused: string): string =>
+  `${path} is a published sample, so this node refuses ${refused}; ${remedy}`;
+
 export class PublishedSecretGuard {
-  /** The path of a setting that holds a published secret. */
-  private setting: string | undefined;
+  private secret: PublishedSecret | undefined;
 
   constructor(config: Config) {
     this.reload(config);
   }
 
-  /** `clients.insecure` declares that only this machine reaches the node, although the peers' addresses are not loopback. */
   reload(config: Config): void {
-    this.setting = isInsecure(config) ? undefined : publishedSecrets(config)[0];
+    this.secret = restrictingSecrets(config)[0];
   }
 
   get isActive(): boolean {
-    return this.setting !== undefined;
+    return this.secret !== undefined;
   }
 
   /** Returns the reason to refuse a client, or null. */
   refusal(ip: string, headerNames: readonly string[]): string | null {
-    const { setting } = this;
-    if (setting === undefined) return null;
+    if (this.secret === undefined) return null;
     const remote = describeRemote(ip, headerNames);
-    return remote && `${setting} is a published sample, so this node refuses ${remote}; ${remedyFor(setting)}`;
+    return remote && describeRefusal(this.secret, remote);
   }
 }

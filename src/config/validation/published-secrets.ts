@@ -4,7 +4,7 @@
  */
 import type { Config } from '../schema.js';
 import { unquoted } from '../sources/quotes.js';
-import { secretsOf } from './secrets.js';
+import { remedyFor, secretsOf } from './secrets.js';
 
 const PUBLISHED: ReadonlySet<string> = new Set([
   'acme-password',
@@ -23,8 +23,13 @@ const PUBLISHED: ReadonlySet<string> = new Set([
   'ops-password',
 ]);
 
-/** Returns the paths of the settings that hold a published secret. */
-export const publishedSecrets = (config: Config): string[] =>
+export interface PublishedSecret {
+  readonly path: string;
+  readonly remedy: string;
+}
+
+/** Returns the settings that hold a published secret. */
+export const publishedSecrets = (config: Config): PublishedSecret[] =>
   secretsOf(config)
     .filter(({ value, isForeign }) => !isForeign && PUBLISHED.has(unquoted(String(value)).trim()))
-    .map(({ path }) => path);
+    .map(({ path, name }) => ({ path, remedy: remedyFor(name) }));

@@ -3,11 +3,9 @@
  * not show whether such requests occur, so these are neither errors nor warnings.
  */
 import { mergeOptions } from '../../access/listener-options.js';
-import { isInsecure } from '../../access/listener-state.js';
+import { describeRefusal, restrictingSecrets } from '../../access/published-secret-guard.js';
 import { requiredClaimsOf } from '../../access/required-claims.js';
 import type { Config, ServerConfig } from '../../config/schema.js';
-import { publishedSecrets } from '../../config/validation/published-secrets.js';
-import { remedyFor } from '../../config/validation/secrets.js';
 
 const PUBLIC_KEY_OPTIONS = ['token_rsa_public_key', 'token_ecdsa_public_key', 'token_jwks_url'];
 
@@ -18,10 +16,7 @@ export function expectedRefusals(config: Config): string[] {
 }
 
 function refusedMachines(config: Config): string[] {
-  if (isInsecure(config)) return [];
-  return publishedSecrets(config).map(
-    (path) => `${path} is a published sample, so this node refuses other machines and proxies; ${remedyFor(path)}`,
-  );
+  return restrictingSecrets(config).map((secret) => describeRefusal(secret, 'other machines and proxies'));
 }
 
 function refusedProxies({ access, api, trustedProxies }: Config): string[] {

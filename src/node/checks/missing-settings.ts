@@ -12,7 +12,6 @@ import type { Config, ServerConfig } from '../../config/schema.js';
 import { scriptSlots } from '../../config/script-slots.js';
 import { type ConfigViolation, isLoopback } from '../../config/validation/cross-validation.js';
 import { publishedSecrets } from '../../config/validation/published-secrets.js';
-import { remedyFor } from '../../config/validation/secrets.js';
 import type { Script } from '../../scripting/script.js';
 import { guardImplicitListener } from '../settings/implicit-listener.js';
 
@@ -73,7 +72,7 @@ function deployedSamples(loaded: Loaded): ConfigViolation[] {
   const evidence = deploymentEvidence(loaded);
   if (evidence === undefined) return [];
   const text = `is a published sample that anyone can use, but ${evidence} shows that this node has remote users`;
-  return publishedSecrets(loaded.config).map((path) => ({ path, text: `${text}; ${remedyFor(path)}` }));
+  return publishedSecrets(loaded.config).map(({ path, remedy }) => ({ path, text: `${text}; ${remedy}` }));
 }
 
 const isTrial = (script: Script | null): boolean => script?.access.listener.state === 'local trial';

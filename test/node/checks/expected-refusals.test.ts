@@ -10,6 +10,10 @@ t.test('Expected refusals: a published secret is named unless clients.insecure a
   t.strictSame(refusalsOf({ cluster, clients: { insecure: true } }), []);
   const rotating = { secret: 'x'.repeat(32), previousSecret: cluster.secret };
   t.match(refusalsOf({ cluster: rotating }), [/^cluster\.previousSecret is .*; remove it after the rotation$/]);
+  const options = { token_hmac_secret: 'x'.repeat(32), token_hmac_previous_secret: cluster.secret, subscribe: 'news' };
+  t.match(refusalsOf({ servers: [{ options }] }), [
+    /^servers\.0\.options\.1\.value is .*; remove it after the rotation$/,
+  ]);
 });
 
 t.test('Expected refusals: an API without users is named if the settings suggest a proxy', async (t) => {
