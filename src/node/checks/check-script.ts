@@ -1,5 +1,4 @@
 /** Checks a script without starting a node: whether it loads, and whether it uses Lua API names that do not exist. */
-import { resolve } from 'node:path';
 import { hasTokenKey, mergeOptions } from '../../access/listener-options.js';
 import { clientProtocol } from '../../adapters/index.js';
 import type { Problem } from '../../config/errors.js';
@@ -10,8 +9,6 @@ import { MeshError } from '../../errors.js';
 import { packagePath } from '../../runtime/package-path.js';
 import { callbacksOf, hasConnectionCallbacks } from '../../scripting/callbacks/callback-names.js';
 import type { ScriptHost } from '../../scripting/host.js';
-import { usedNames } from '../../scripting/loading/api-usage-scanner.js';
-import { ScriptFiles } from '../../scripting/loading/script-files.js';
 import { createScript, type Script } from '../../scripting/script.js';
 import type { ScriptOptions } from '../../scripting/script-options.js';
 import { type CallableScript, callableScripts } from '../script-calls.js';
@@ -19,6 +16,7 @@ import { scriptOptions } from '../scripts.js';
 import { guardImplicitListener } from '../settings/implicit-listener.js';
 import { deadlineProblems } from './deadline-rules.js';
 import { listenerWarnings } from './listener-log.js';
+import { missingNames } from './missing-names.js';
 import { startProblems } from './missing-settings.js';
 
 const NO_NODE = 'the script is only being checked, so no node is running';
@@ -31,16 +29,13 @@ export interface ScriptCheck {
   readonly missing: readonly string[];
 }
 
-/** Scripts may add entries to these tables, so unknown names in them are not errors. */
-const DYNAMIC_NAMES = /^package\.(loaded|preload)\./;
-
 /** Checks the script at the path `entry`. Its top-level code runs against a no-op host. */
 export async function checkScript(lua: LuaConfig, server: ServerConfig, entry: string): Promise<ScriptCheck> {
   const script = await tryLoad({ ...lua, ...server, entry }, server);
   return { problem: typeof script === 'string' ? script : null, missing: await findMissingNames(lua, server, entry) };
 }
 
-/** Loads every listener's script. `warnings` holds what a node would log while it loads them, such as mistyped callbacks. */
+/** Loads every listener's script. `warnings` holds likely mistakes, such as mistyped callbacks and unknown API names. */
 export async function checkScripts(
   loaded: Loaded,
   { needsCodes = false } = {},
@@ -100,6 +95,9 @@ async function tryLoad(options: ScriptOptions, server: ServerConfig, host = NULL
     const callbacks = callbacksOf(server.protocol);
     if (hasConnectionCallbacks(server.protocol) && !callbacks.some((name) => script.defines(name)))
       host.log.warn(`the script defines no callback; expected a global function named one of ${callbacks.join(', ')}`);
+    // A callback with such a name would fail only when it runs. Other names, such as `string.x`, may be local variables.
+    for (const use of server.entry === '' ? [] : missingNames(script, options.entry, 'mix.'))
+      host.log.warn(`${use} is not in the Lua API; correct its name, or see the upgrade notes`);
     script.close();
     clientProtocol(server).validate?.(server, script);
     return script;
@@ -117,34 +115,10 @@ async function findMissingNames(lua: LuaConfig, server: ServerConfig, entry: str
     NULL_HOST,
   );
   try {
-    const used = readSources(entry).map(({ name, text }) => ({ name, ...usedNames(text) }));
-    const defined = new Set(used.flatMap((file) => file.made));
-    const isDefined = (name: string) => defined.has(name) || DYNAMIC_NAMES.test(name) || script.finds(name);
-    return used.flatMap(({ name, names }) =>
-      names.filter((one) => !isDefined(one.name)).map((one) => `${name}:${one.line}: ${one.name}`),
-    );
+    return missingNames(script, entry);
   } finally {
     script.close();
   }
-}
-
-/** Returns the source of the entry script and of the user modules that it requires. Bundled modules are skipped. */
-function readSources(entry: string): { readonly name: string; readonly text: string }[] {
-  const files = new ScriptFiles(resolve(entry));
-  const texts = new Map<string, { name: string; text: string }>();
-  const paths = [resolve(entry)];
-  for (let path = paths.pop(); path !== undefined; path = paths.pop()) {
-    if (texts.has(path) || !path.startsWith(files.folder)) continue;
-    const read = files.read(path);
-    if (typeof read === 'string') continue;
-    const text = read.text.toString();
-    texts.set(path, { name: read.name, text });
-    for (const { name } of usedNames(text).modules) {
-      const found = files.find(name);
-      if ('path' in found) paths.push(found.path);
-    }
-  }
-  return [...texts.values()];
 }
 
 const noop = (): void => undefined;

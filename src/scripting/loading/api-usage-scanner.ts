@@ -1,6 +1,6 @@
 /**
  * Finds the library names (`mix.mesh.publish`, `string.rep`, `conn:send`) and modules that a script uses, without
- * running it. `lumesh migrate` uses the result to report unavailable functions.
+ * running it. `lumesh migrate` and `lumesh config check` use the result to report unavailable functions.
  */
 import { COMMENT_OR_STRING } from '../../access/lua-source.js';
 
@@ -51,10 +51,12 @@ function blank(text: string): string {
 }
 
 function findMatches(text: string, pattern: RegExp, nameOf: (match: RegExpMatchArray) => string): UsedName[] {
-  return [...text.matchAll(pattern)].map((match) => ({
-    name: nameOf(match),
-    line: text.slice(0, match.index).split('\n').length,
-  }));
+  let [line, counted] = [1, 0];
+  return [...text.matchAll(pattern)].map((match) => {
+    line += text.slice(counted, match.index).split('\n').length - 1;
+    counted = match.index;
+    return { name: nameOf(match), line };
+  });
 }
 
 function firstUses(names: readonly UsedName[]): UsedName[] {
