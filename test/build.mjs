@@ -95,6 +95,16 @@ const keepModulePaths = {
   },
 };
 
+/** `t.capture` and `t.intercept` record two stack traces for each call. No test reads them, and they make a frequent call very slow. */
+const spiesOmitStacks = {
+  name: 'spies-omit-stacks',
+  setup(bundler) {
+    bundler.onLoad({ filter: /node_modules.@tapjs.intercept.dist.esm.index\.js$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replaceAll(/^ +(at: at|stack: captureString)\(.*$/gm, ''),
+    }));
+  },
+};
+
 /** Makes `lumesh demo` start its nodes from `MAIN` too. examples/readme.test.ts runs the demo as it is released. */
 const demoStartsBundle = {
   name: 'demo-starts-bundle',
@@ -141,7 +151,7 @@ const BUNDLE_OPTIONS = {
   target: 'node26',
   format: 'esm',
   banner: { js: REQUIRE_BANNER },
-  plugins: [keepModulePaths, loadWithRequire()],
+  plugins: [spiesOmitStacks, keepModulePaths, loadWithRequire()],
   alias: {
     // esbuild cannot follow the imports of this package's default build, which is UMD.
     'jsonc-parser': 'jsonc-parser/lib/esm/main.js',
