@@ -1,6 +1,7 @@
 import { Registry } from '@prometheus-io/client';
 import t from 'tap';
 import { EventLoopMonitor } from '../../src/observability/event-loop-lag.js';
+import { setSharedInterval } from '../../src/runtime/timers.js';
 
 t.test('EventLoopMonitor: reports a stall to both takeWorst and Prometheus, which reset independently', async (t) => {
   const registry = new Registry();
@@ -9,8 +10,8 @@ t.test('EventLoopMonitor: reports a stall to both takeWorst and Prometheus, whic
   const block = async () => {
     const end = performance.now() + 400;
     while (performance.now() < end);
-    // The monitor's timer is overdue, so it runs first.
-    await new Promise((resolve) => setTimeout(resolve, 1));
+    // Tasks of the shared timer run in the order of their registration, so the monitor takes its sample first.
+    await new Promise((resolve) => t.teardown(setSharedInterval(250, resolve)));
   };
   await block();
   const { lateMs, cpuMs } = watch.takeWorst();
