@@ -15,13 +15,12 @@ const USES_PROCESS_STATE =
 /** These tests add a network interface, which makes Chromium abort its requests, so they run after all others. */
 const CHANGES_NETWORK = /(kubernetes|seed-resolution|silent-names)\.test\.ts$/;
 
-/** Most tests in these folders run lumesh in the test process, so a short file spends much of its time loading and optimizing it. */
-const SHARED_SLOW_FOLDERS = /^test\/slow\/(core|sim|scripting|storage)\//;
-const MAX_SHARED_FILE_SECONDS = 10;
+/** A short file of the slow suite would spend much of its time loading and optimizing lumesh. */
+const MAX_SHARED_FILE_SECONDS = 15;
 /** A longer process of the slow suite could delay the end of the run. */
 const MAX_SLOW_GROUP_SECONDS = 100;
 
-const isShortSlowFile = (file) => SHARED_SLOW_FOLDERS.test(file) && DURATIONS[file] <= MAX_SHARED_FILE_SECONDS;
+const isShortSlowFile = (file) => suiteOf(file) === 'slow' && DURATIONS[file] <= MAX_SHARED_FILE_SECONDS;
 /** The remaining files are long or mostly wait, so they run in parallel. */
 const canShare = (file) =>
   (suiteOf(file) === 'main' || isShortSlowFile(file)) && !USES_PROCESS_STATE.test(readFileSync(file, 'utf8'));
