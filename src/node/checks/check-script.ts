@@ -16,7 +16,7 @@ import { scriptOptions } from '../scripts.js';
 import { guardImplicitListener } from '../settings/implicit-listener.js';
 import { deadlineProblems } from './deadline-rules.js';
 import { listenerWarnings } from './listener-log.js';
-import { missingNames } from './missing-names.js';
+import { missingApiCalls, missingNames } from './missing-names.js';
 import { startProblems } from './missing-settings.js';
 
 const NO_NODE = 'the script is only being checked, so no node is running';
@@ -68,7 +68,9 @@ export async function checkScripts(
   const scripts = results.filter((script) => script !== null);
   if (problems.length === 0)
     warnings.push(...listenerWarnings(config, scripts, guardImplicitListener(loaded, scripts)));
-  return { problems, warnings, callable: problems.length === 0 ? callableScripts({ config, scripts }) : [] };
+  const callable = problems.length === 0 ? callableScripts({ config, scripts }) : [];
+  // Several listeners can run the same script.
+  return { problems, warnings: [...new Set(warnings)], callable };
 }
 
 /** Loads a script again, with a placeholder if its listener has no token key. Returns the load error, or null. */
@@ -95,9 +97,11 @@ async function tryLoad(options: ScriptOptions, server: ServerConfig, host = NULL
     const callbacks = callbacksOf(server.protocol);
     if (hasConnectionCallbacks(server.protocol) && !callbacks.some((name) => script.defines(name)))
       host.log.warn(`the script defines no callback; expected a global function named one of ${callbacks.join(', ')}`);
-    // A callback with such a name would fail only when it runs. Other names, such as `string.x`, may be local variables.
-    for (const use of server.entry === '' ? [] : missingNames(script, options.entry, 'mix.'))
-      host.log.warn(`${use} is not in the Lua API; correct its name, or see the upgrade notes`);
+    // A callback that calls an unknown function would fail only when it runs.
+    for (const call of missingApiCalls(script, options.entry))
+      host.log.warn(
+        `${call} is not in the Lua API; check the spelling in docs/reference/lua.md, or see docs/upgrade-notes.md`,
+      );
     script.close();
     clientProtocol(server).validate?.(server, script);
     return script;
