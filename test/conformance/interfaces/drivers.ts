@@ -137,7 +137,8 @@ export function centrifuge(t: Test, node: LumeshNode, Library = Centrifuge): Dri
     const [epoch, offset] = since?.split(':') ?? [];
     const options = { since: since ? { epoch, offset: Number(offset) } : null, data: { 'lumesh.consumer': consumer } };
     const subscription = map ? client.newMapSubscription(channel) : client.newSubscription(channel, options);
-    for (const event of ['publication', 'sync', 'update'])
+    // A map subscription emits each change both as `publication` and as `update`.
+    for (const event of map ? ['sync', 'update'] : ['publication'])
       subscription.on(event, (context) => receive(JSON.stringify(context)));
     subscription.subscribe();
     return subscription.ready().catch(refuse);
