@@ -20,7 +20,7 @@ const MAX_SHARED_FILE_SECONDS = 15;
 /** A longer process of the slow suite could delay the end of the run. */
 const MAX_SLOW_GROUP_SECONDS = 100;
 /** The helpers of these folders replace the global timers, which the nodes of an earlier file may still use. */
-const REPLACES_TIMERS = /^test\/slow\/(devices|flow-control\/controllers|listeners\/latest-only)\//;
+const REPLACES_TIMERS = /^test\/slow\/(devices|flow-control\/controllers|listeners)\//;
 
 const isShortSlowFile = (file) =>
   suiteOf(file) === 'slow' && !REPLACES_TIMERS.test(file) && DURATIONS[file] <= MAX_SHARED_FILE_SECONDS;
