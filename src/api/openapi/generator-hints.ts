@@ -23,10 +23,13 @@ function withOpenFields(schema: Schema): Schema {
   };
 }
 
-/** OpenAPI Generator copies the default of an untyped value into Java code without quotes, so the description states it instead. */
-function withoutUntypedDefault(schema: Schema): Schema {
+/**
+ * OpenAPI Generator writes code that does not compile for the default of an untyped value in Java, and for that of an
+ * enumeration in Go. The description states such a default instead.
+ */
+function withoutUnsupportedDefault(schema: Schema): Schema {
   const { default: value, description = '', ...rest } = schema;
-  if (value === undefined || schema.type !== undefined) return schema;
+  if (value === undefined || (schema.type !== undefined && schema.enum === undefined)) return schema;
   return { ...rest, description: `${description} The default is \`${value}\`.`.trimStart() };
 }
 
@@ -47,7 +50,7 @@ function withOptionalNullableEnums(schema: Schema): Schema {
 const ADJUSTMENTS = [
   withWidth,
   withOpenFields,
-  withoutUntypedDefault,
+  withoutUnsupportedDefault,
   withExclusiveAlternatives,
   withOptionalNullableEnums,
 ];
