@@ -14,14 +14,15 @@ const openAll = (ports, count, open) =>
 
 export function lumeshPool({ apis }, consumer, workers) {
   return openAll(apis, workers, async (port) => {
-    const client = await RawClient.open({ port, path: '/ws/v1' });
+    const client = await RawClient.open({ port, path: '/ws/v2' });
     let onResponse;
     client.listen((_client, buffer, start, end) => onResponse(JSON.parse(buffer.toString('utf8', start, end))));
     const call = (name, fields) =>
       new Promise((resolve, reject) => {
-        onResponse = ({ E, r }) => (E ? reject(new Error(`${name} failed: ${E.m}`)) : resolve(r));
-        const p = { channel: 'orders.0', consumer, ...fields };
-        client.write(textFrame(JSON.stringify({ m: `consumers.${name}`, p })));
+        onResponse = ({ error, result }) =>
+          error ? reject(new Error(`${name} failed: ${error.message}`)) : resolve(result);
+        const params = { channel: 'orders.0', consumer, ...fields };
+        client.write(textFrame(JSON.stringify({ jsonrpc: '2.0', method: `consumers.${name}`, params, id: 1 })));
       });
     return {
       pull: async (max) =>

@@ -48,6 +48,11 @@ t.test('bench: a failed scenario keeps the other results and can be recorded lat
   t.notMatch(read(output, 'bench/results.md'), '--record fanout`');
 });
 
+t.test('bench: the workers of the consumers scenario drain a channel', async (t) => {
+  const { stdout } = await bench(['consumers', '--quick', '--only-lumesh']);
+  t.match(stdout, /acknowledged per second: lumesh [1-9]/);
+});
+
 t.test('bench: rejects invalid arguments', async (t) => {
   const rejects = (args: string[], stderr: RegExp) => t.rejects(bench(args), { code: 2, stderr });
   await rejects(['fanuot'], /unknown scenario fanuot/);
