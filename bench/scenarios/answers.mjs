@@ -44,6 +44,8 @@ async function writeAnswers(system) {
       await answer(system, `user${user}-${i}`, user, i === 0 ? (TOKENS * (user + 1)) / ANSWERS : TOKENS, load);
   });
   const finished = Promise.all(users);
+  // A new cluster can take longer to deliver its first token than the whole of a quick run.
+  await Promise.race([until(() => load.latencies.length > 0, 30_000), finished]);
   await Promise.race([sleep(WARM_UP_MS), finished]);
   const [cpuBefore, began, first] = [cpuOf(system.servers), performance.now(), load.latencies.length];
   await Promise.race([sleep(MEASURE_MS), finished]);
