@@ -184,7 +184,7 @@ if (unknown) fail(`unknown scenario ${unknown}; use --list to see the names`);
 if (options.rounds !== undefined && !/^[1-9]\d*$/.test(options.rounds)) fail('--rounds must be a positive integer');
 if (options.output !== undefined && !options.record && !options.report) fail('--output needs --record or --report');
 
-if (options.list) for (const [name, { title }] of Object.entries(SCENARIOS)) console.log(`${name.padEnd(22)}${title}`);
+if (options.list) for (const [name, { title }] of Object.entries(SCENARIOS)) console.log(`${name.padEnd(25)} ${title}`);
 else if (options.child) process.send(await measure(SCENARIOS[names[0]]), () => process.exit());
 else if (options.report) writeFiles(renderReport(recordable, readResults()));
 else await runAll();
