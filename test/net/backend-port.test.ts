@@ -28,6 +28,8 @@ for (const address of hasIPv6 ? ['127.0.0.1', '::1'] : ['127.0.0.1'])
       });
       const port = await server.open(address, 0);
       t.teardown(() => server.close());
+      // A timed sample between two of the test's samples would see no accepts, and restart the detection of the overload.
+      server.stopSampling();
       const waiting = () => acceptQueueLength({ address, port, family: isIPv6(address) ? 'IPv6' : 'IPv4' });
       /** Resolves when the attempts have been sent, but before the server can accept another connection. */
       const attempt = async (count: number) => {
