@@ -86,9 +86,15 @@ const token = await new SignJWT({ sub: 'ann' })
   .sign(Buffer.from(app.secret));
 const browser = await Client.open(addresses.clients[0], `/?token=${token}`);
 const backend = await Client.open(addresses.api, '/ws/v2');
-const centrifuge = await Client.open(addresses.clients[0], '/connection/websocket');
-await centrifuge.request({ id: 1, connect: { token } });
-t.teardown(() => [rpc.close(), redis.disconnect(), browser.close(), backend.close(), centrifuge.close()]);
+t.teardown(() => [rpc.close(), redis.disconnect(), browser.close(), backend.close()]);
+
+// Each test has its own Centrifugo connection. A longer-lived one would receive a ping in place of a response.
+let centrifuge: Client;
+t.beforeEach(async () => {
+  centrifuge = await Client.open(addresses.clients[0], '/connection/websocket');
+  await centrifuge.request({ id: 1, connect: { token } });
+});
+t.afterEach(() => centrifuge.close());
 
 async function askBrowser(request) {
   browser.send({ ...request, id: 1 });
