@@ -202,7 +202,7 @@ export const INBOXES = {
     title: 'Full inboxes of 100 messages',
     description:
       '100,000 channels are filled to their limit, so every publish displaces a message. "lumesh, not full" starts with the same messages and removes none. After one publish to each channel, each round sends 40,000 to random channels on the same servers. The cost of [erasure](../docs/durability.md#erase-messages) is then measured once, on the store of one stopped node, and added to each round for all three. It consists of deleting the displaced messages and of one rewrite of the store per 2.5 million publishes. Below 29 publishes per second, the daily rewrite comes earlier, so each publish costs more.',
-    caveat: `${FILLED} JetStream's limit is \`max_msgs_per_subject\`. **JetStream has only 20,000 subjects,** because filling it takes long. The figures of an earlier release do not include the erasure, and its filled messages have no index records for their keys.`,
+    caveat: `${FILLED} JetStream's limit is \`max_msgs_per_subject\`. **JetStream has only 20,000 subjects,** because filling it takes long. With \`--against\`, the figures of the earlier release do not include the erasure.`,
     systems: [stored(FULL_SIZE), NOT_FULL, { ...NATS, start: startFullJetStream }],
     metrics: {
       cpu: lower('CPU µs per publish', { aim: { limit: 1.3, of: NOT_FULL.name } }),
