@@ -24,12 +24,9 @@ t.test('Storage format 4: begins after many new epochs, which an append then doe
 
   await model.append(store, [entry(1), entry(2)], 1);
   await maintain(store);
-  // A periodic measurement during the write would count its bytes twice.
-  const ticks = t.capture(store, 'tick');
   const before = store.bytesOnDisk;
   await model.append(store, [entry(3)]);
   t.ok(store.bytesOnDisk - before < 300, `${store.bytesOnDisk - before} bytes were written after a sweep`);
-  ticks.restore();
   t.strictSame(store.open('orders').head.epochHistory, epochs(120));
   t.strictSame(await contentsOf(store), model.contents);
 

@@ -49,7 +49,6 @@ async function writeUntilFailure(): Promise<object> {
  */
 async function listWithoutDescriptors(): Promise<object> {
   const store = await open(directory, [], { maxVerifiedBytes: 0 });
-  store.tick = async () => undefined;
   const list = (after, limit) => new Promise((resolve) => store.list(after, limit, resolve));
   await list('x', 1);
   const taken = takeAllDescriptors();

@@ -33,7 +33,6 @@ async function start(t: Test) {
   const directory = join(root, 'data');
   const store = await open(directory);
   t.teardown(() => store.close());
-  t.capture(store, 'tick');
   await model.append(store, [entry(1)]);
   await store.database.compact(FIRST_KEY, LAST_KEY);
   return { root, directory, store, model };

@@ -41,8 +41,7 @@ export class KeyedStore {
   async start(): Promise<this> {
     await this.store?.close();
     this.store = await open(this.directory, [], { retryKeys: this.retryKeys });
-    const { database, stopTimer } = this.store;
-    stopTimer();
+    const { database } = this.store;
     const getSync = database.getSync.bind(database);
     database.getSync = (key, options) => {
       this.reads++;

@@ -87,7 +87,6 @@ async function storeWithHiddenTable(t: Test) {
   await filled.close();
   const store = await open(directory, [], { maxVerifiedBytes: 0 });
   t.teardown(() => store.close());
-  store.tick = async () => undefined;
   const { name } = tablesOf(store.database).find(({ firstKey }) => firstKey.equals(chunkKey(1, 2)));
   renameSync(join(directory, 'db', name), join(directory, 'hidden'));
   return store;

@@ -39,7 +39,7 @@ export function logTo(lines: LogLine[]): Log {
 
 type Settings = Partial<OpenOptions>;
 
-/** Opens a real store. Its log lines are appended to `lines`. */
+/** Opens a real store without a timer, so the test decides when it ticks. Its log lines are appended to `lines`. */
 export function open(directory: string, lines: LogLine[] = [], settings: Settings = {}): Promise<LevelStore> {
   const meter = { count: () => undefined, observe: () => undefined };
   return openStore({
@@ -48,6 +48,7 @@ export function open(directory: string, lines: LogLine[] = [], settings: Setting
     eraseSeconds: 600,
     headCacheBytes: 1024,
     retryKeys: { windowSeconds: 300, filterBytes: 1_048_576 },
+    setInterval: () => () => undefined,
     ...settings,
     log: logTo(lines),
     meter,
@@ -65,7 +66,7 @@ export async function reopen(directory: string, lines: LogLine[] = [], settings:
 export const write = (store: Store, batch: Partial<StoreBatch>): Promise<void> =>
   new Promise((resolve) => store.write({ node: null, changes: [], ...batch }, resolve));
 
-/** Runs the maintenance that is due. The first tick may only join one that the store's timer began earlier. */
+/** Runs the maintenance that is due. The first tick may only join the work that an earlier one began. */
 export async function maintain(store: LevelStore): Promise<void> {
   await store.tick();
   await store.tick();

@@ -32,8 +32,6 @@ const original = temporaryDirectory(t);
 const model = new Model();
 for (let run = 0; run < 3; run++) {
   const store = await open(original);
-  // The store would sweep the trimmed entries, and write additional batches.
-  t.capture(store, 'tick');
   // With several tables, the lookups of each copy could start a compaction that rewrites the damaged one.
   if (run === 2) await store.database.compactRange(FIRST_KEY, LAST_KEY);
   for (let batch = 0; batch < 5; batch++) {
@@ -201,7 +199,6 @@ for (const [name, [damage, reason]] of Object.entries(EVIDENT_DAMAGES)) {
 t.test('Damage: the start of a large store reports a batch that is lost in the middle of the log', async (t) => {
   const directory = copy(t);
   const store = await open(directory);
-  t.capture(store, 'tick');
   for (const channel of 'abc') await new Model().append(store, [entry(1, new Uint8Array(80_000))], 0, channel);
   await store.close();
   flip(fileOf(directory, /\.log$/), 8 * 120_000);
@@ -268,7 +265,6 @@ t.test('Damage: a torn last batch is discarded as a whole', async (t) => {
   const store = await open(written);
   const marker = readFileSync(join(written, 'lumesh.marker'));
   // The batch spans several 32 KiB blocks of the log.
-  t.capture(store, 'tick');
   await new Model().append(store, [entry(1, new Uint8Array(80_000))], 0, 'large');
   await store.close();
   writeFileSync(join(written, 'lumesh.marker'), marker);

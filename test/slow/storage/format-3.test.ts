@@ -23,8 +23,6 @@ t.test(
     await change(...many(1000));
     t.equal(await readFormat(directory), 3);
     await maintain(store);
-    // A periodic measurement during the write would count its bytes twice.
-    const ticks = t.capture(store, 'tick');
     const before = store.bytesOnDisk;
     const reads = t.capture(
       ClassicLevel.prototype as { getSync(): unknown },
@@ -34,7 +32,6 @@ t.test(
     await change(attach('worker-7', 'a secret'));
     t.equal(reads().length, 1);
     t.ok(store.bytesOnDisk - before < 500, `${store.bytesOnDisk - before} bytes were written`);
-    ticks.restore();
     await change(attach('worker-7', null), attach('late', 'state'), attach('unknown', null));
     await maintain(store);
     t.notOk(holdsText(directory, 'a secret'), 'a removed attachment is erased');

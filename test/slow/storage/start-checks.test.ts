@@ -45,7 +45,6 @@ function damage(directory: string, table: number): void {
 async function startAndKill(directory: string, settings: object = LARGE) {
   const lines: LogLine[] = [];
   const store = await open(directory, lines, settings);
-  store.tick = async () => undefined;
   const marks = readdirSync(directory)
     .filter((name) => name.endsWith('checked'))
     .map((name) => [join(directory, name), readFileSync(join(directory, name))] as const);

@@ -40,13 +40,10 @@ export class Scenario {
   private readonly published = new Map<string, string[]>();
   private count = 0;
 
-  private constructor(
-    private readonly t: Test,
-    readonly directory: string,
-  ) {}
+  private constructor(readonly directory: string) {}
 
   static async start(t: Test, node = nodeWith(['node-1']), directory = temporaryDirectory(t)): Promise<Scenario> {
-    const scenario = new Scenario(t, directory);
+    const scenario = new Scenario(directory);
     await scenario.open();
     await write(scenario.store, { node });
     return scenario;
@@ -55,7 +52,6 @@ export class Scenario {
   /** Each opening converts the write-ahead log to a table. Only `sweep` sweeps the store. */
   async open(): Promise<void> {
     this.store = await open(this.directory);
-    this.t.capture(this.store, 'tick');
   }
 
   async restart(): Promise<void> {
