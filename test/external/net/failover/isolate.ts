@@ -8,11 +8,16 @@ import { PROXIES } from '../manual.js';
 import { ISOLATED, withoutNamespaces } from './network.js';
 import { withoutGrpcTools } from './publishers.js';
 
-export function runMatrix(t: Test, name: string, steps: readonly string[], env = {}): void {
+/** Returns a skip reason if the matrix cannot run on this machine. */
+export function withoutMatrixTools() {
   const withoutProxy = Object.values(PROXIES)
     .map(([command, flag]) => missing(command, flag))
     .find(Boolean);
-  const skip = withoutNamespaces() || withoutProxy || withoutPrometheus || withoutGrpcTools();
+  return withoutNamespaces() || withoutProxy || withoutPrometheus || withoutGrpcTools();
+}
+
+export function runMatrix(t: Test, name: string, steps: readonly string[], env = {}): void {
+  const skip = withoutMatrixTools();
   if (skip) return void t.pass(name, { skip });
   const program = packagePath('build/test/external/net/failover/matrix.check.js');
   // `unshare` ignores SIGINT and SIGTERM, so `setpriv` ends it together with this process.
