@@ -48,7 +48,7 @@ export function open(directory: string, lines: LogLine[] = [], settings: Setting
     eraseSeconds: 600,
     headCacheBytes: 1024,
     retryKeys: { windowSeconds: 300, filterBytes: 1_048_576 },
-    setInterval: () => () => undefined,
+    schedule: () => () => undefined,
     ...settings,
     log: logTo(lines),
     meter,

@@ -56,7 +56,7 @@ async function storeWithRemovals(t: Test, settings: object) {
   return { directory, model, store, remaining };
 }
 
-// The store's clock is frozen, so maintenance runs only when a test triggers it.
+// The clock is frozen, so no deadline passes during a test.
 t.beforeEach((t) => t.capture(performance, 'now', () => 1));
 
 t.test('Erasure: explicit removals leave the files first, and expired messages at their own deadline', async (t) => {

@@ -209,9 +209,6 @@ t.test('Slow disk: a write that waits for an earlier lookup stalls only if the d
   const { store, change } = await inboxes(t, false);
   let majorPageFault = 0;
   t.capture(process, 'resourceUsage', () => ({ majorPageFault }));
-  // A write of the marker must not be in progress while the time passes.
-  store.committer.advanceMarker = () => undefined;
-  await store.committer.markerWrite;
   const lookup = Promise.withResolvers();
   store.database.guard = new FlushGuard(() => true);
   store.database.guard.noteLookup(lookup.promise);
@@ -235,8 +232,6 @@ t.test('Slow disk: a write that waits for a compaction stalls only if that makes
     for (let i = 0; i < 2; i++) await store.files.check();
     for (let i = 0; i < seconds; i++) store.committer.tick();
   };
-  // A write of the marker must not be in progress while the time passes.
-  await store.committer.advanceMarker();
   const { location } = store.database;
   const manifest = readdirSync(location).find((name) => name.startsWith('MANIFEST-'));
   for (const file of ['900001.ldb', '900002.ldb', manifest, manifest]) {

@@ -4,7 +4,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import type { LevelStore } from '../../../src/storage/level-store.js';
 import { Model } from '../../storage/model.js';
-import { entry, type LogLine, open, reopen, write } from '../../storage/stores.js';
+import { entry, type LogLine, maintain, open, reopen, write } from '../../storage/stores.js';
 
 const MIB = 1_048_576;
 const [disk] = process.argv.slice(2);
@@ -35,9 +35,7 @@ async function fillAndExpire(): Promise<object> {
   for (let round = 0; round < 6; round++) {
     while (!store.isNearlyFull && store.failure === null) await change(store, 1, 0);
     await change(store, 0, round < 5 ? 15 : model.totals.entries);
-    // The first tick may only join a compaction that began before the removal.
-    await store.tick();
-    await store.tick();
+    await maintain(store);
     if (!store.isNearlyFull) resumed++;
   }
   const isEmptied = store.bytesOnDisk < MIB;

@@ -8,8 +8,8 @@ import { PROXIES } from '../manual.js';
 import { ISOLATED, withoutNamespaces } from './network.js';
 import { withoutGrpcTools } from './publishers.js';
 
-/** Returns a skip reason if the matrix cannot run on this machine. */
-export function withoutMatrixTools() {
+/** Returns the reason why the matrix cannot run on this machine, or false. */
+export function withoutMatrixTools(): string | false {
   const withoutProxy = Object.values(PROXIES)
     .map(([command, flag]) => missing(command, flag))
     .find(Boolean);
