@@ -89,7 +89,9 @@ async function prepare() {
   const { connections } = await call('connections.list', {});
   const { id } = await call('traces.start', { channel: 'room.1' });
   Object.assign(known, { leases: [[lease]], position: [position], client: [connections[0].client], id: [id] });
-  const { writer } = await call('streams.create', METHODS['streams.create'].example.params);
+  // With the example's idle timeout, the stream could close before its methods are called.
+  const stream = { ...METHODS['streams.create'].example.params, idleCloseSeconds: 0 };
+  const { writer } = await call('streams.create', stream);
   Object.assign(known, { writer: [writer] });
   Object.assign(known, { clusterId: [(await call('storage.status', {})).nodes[0].storage.clusterId] });
 }
