@@ -64,7 +64,8 @@ async function run(lines: object[], user = USER, listener = streams()) {
     (text) => (totals = JSON.parse(text)),
     (text) => warnings.push(text),
   ).catch((error) => error);
-  return { ...totals, warnings, error };
+  // A slow import also prints its progress.
+  return { ...totals, warnings: warnings.filter((text) => !/ lines? done$/.test(text)), error };
 }
 
 /** The lines of a stream, as an export has them. */
