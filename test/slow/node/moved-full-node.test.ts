@@ -7,7 +7,6 @@ t.test('Gateways: find their only full node at a new address, and keep their cli
   let full = await startNode('full');
   t.teardown(() => full.close());
   const lines = [];
-  const count = (text: string) => lines.filter(({ message }) => message === text).length;
   let lookups = 0;
   const names: Resolver = {
     resolve(_seed, done) {
@@ -28,11 +27,12 @@ t.test('Gateways: find their only full node at a new address, and keep their cli
   const before = lookups;
   await full.close();
   t.ok(lookups >= before + 2, 'the gateways resolve their seed as soon as the full node leaves');
-  lines.length = 0;
   full = await startNode('full');
-  // The gateways would miss an earlier publish, and would close their clients to report that loss.
-  await until(() => count('connected to another node') >= 2, 'both gateways are connected');
+  // The full node reports any publish before these sessions as lost, and the gateways then close their clients.
+  const sessions = () => full.mesh.cluster.members().filter(({ connected, mayBeOwed }) => connected && mayBeOwed);
+  await until(() => sessions().length === 2, 'both gateways are connected');
   const publish = () => post(full, '/v1/publish', { channel: 'news', data: 'hello' });
   await until(async () => JSON.parse(await publish()).delivered === 2, 'a publish reaches both clients');
-  t.equal(count('notifying clients of missed messages'), 0);
+  const notices = lines.filter(({ message }) => message === 'notifying clients of missed messages');
+  t.strictSame(notices, [], 'no client is told that it missed a message');
 });
