@@ -1,4 +1,5 @@
 /** Imports files that were split, filtered or otherwise edited. The result is the original data, or a failure that names it. */
+
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
@@ -8,6 +9,7 @@ import { CONCURRENT_CALLS } from '../../../src/cli/remote/concurrently.js';
 import { importStorage } from '../../../src/cli/storage/import.js';
 import { StreamClient } from '../../../src/cli/storage/stream-client.js';
 import { startNode } from '../../node/cluster.js';
+import { withoutProgress } from '../../support/progress.js';
 import fc from '../../support/property.js';
 import { until } from '../../support/until.js';
 
@@ -64,8 +66,7 @@ async function run(lines: object[], user = USER, listener = streams()) {
     (text) => (totals = JSON.parse(text)),
     (text) => warnings.push(text),
   ).catch((error) => error);
-  // A slow import also prints its progress.
-  return { ...totals, warnings: warnings.filter((text) => !/ lines? done$/.test(text)), error };
+  return { ...totals, warnings: warnings.filter((text) => withoutProgress(text) !== ''), error };
 }
 
 /** The lines of a stream, as an export has them. */

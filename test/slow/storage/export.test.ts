@@ -1,4 +1,5 @@
 /** Runs `lumesh storage export` as a user does, and follows docs/export.md with a real node. */
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
@@ -12,6 +13,7 @@ import { Scenario } from '../../storage/repair/scenario.js';
 import { temporaryDirectory } from '../../support/directories.js';
 import { missing } from '../../support/missing.js';
 import { MAIN, NODE } from '../../support/program.js';
+import { withoutProgress } from '../../support/progress.js';
 import { until } from '../../support/until.js';
 
 const USER = 'backend:a-password';
@@ -22,7 +24,7 @@ function launch(command: readonly string[], env: Record<string, string> = {}) {
   // A program that fails does not read the rest of its input.
   child.stdin.on('error', () => undefined);
   const ended = Promise.all([once(child, 'close'), textOf(child.stderr)]);
-  return { child, ended: ended.then(([[code], stderr]) => ({ code, stderr })) };
+  return { child, ended: ended.then(([[code], stderr]) => ({ code, stderr: withoutProgress(stderr) })) };
 }
 
 async function execute(command: readonly string[], env: Record<string, string> = {}, input = '') {

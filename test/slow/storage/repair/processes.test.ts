@@ -1,4 +1,5 @@
 /** Follows "Repair a damaged store" in docs/storage-recovery.md with real nodes and the real command. */
+
 import { execFile } from 'node:child_process';
 import { chownSync, cpSync, readdirSync, readFileSync, renameSync, statSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,6 +14,7 @@ import { holdsText } from '../../../storage/stores.js';
 import { temporaryDirectory } from '../../../support/directories.js';
 import { missing } from '../../../support/missing.js';
 import { MAIN, NODE } from '../../../support/program.js';
+import { withoutProgress } from '../../../support/progress.js';
 import { until } from '../../../support/until.js';
 
 const UNSHARE = ['--user', '--map-root-user', '--mount'];
@@ -215,7 +217,9 @@ t.test('storage repair: prints JSON, and escapes the control characters in the n
   await scenario.lose(chunkKey(1, 1));
   t.match((await storage('repair', scenario.directory, temporaryDirectory(t))).output, '"a\\u001b[2J\\x9b": kept 1');
   const { output } = await storage('repair', scenario.directory, temporaryDirectory(t), '--json');
-  t.match(JSON.parse(output).stores, [{ isComplete: false, affected: [{ channel, lost: [{ from: 1, to: 1 }] }] }]);
+  t.match(JSON.parse(withoutProgress(output)).stores, [
+    { isComplete: false, affected: [{ channel, lost: [{ from: 1, to: 1 }] }] },
+  ]);
 });
 
 const skip = missing('unshare', ...UNSHARE, 'true');
