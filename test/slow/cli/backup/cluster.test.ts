@@ -1,11 +1,9 @@
 /** Backs up and restores clusters of real processes with `storage backup --cluster` and `storage restore`. */
-
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { call, DurableCluster, storageOf } from '../../../processes/durable-cluster.js';
 import { holdsText } from '../../../storage/stores.js';
-import { withoutProgress } from '../../../support/progress.js';
 import { until } from '../../../support/until.js';
 import { lumesh, Operator } from './operator.js';
 
@@ -32,7 +30,7 @@ t.test('Cluster backup: one copy, taken through a gateway under traffic, restore
   await cluster.underLoad(30, async () => {
     backedUp = cluster.ledger.length;
     const { code, stdout, stderr } = await operator.backUp(gateway, '--json');
-    t.strictSame([code, withoutProgress(stderr)], [0, '']);
+    t.strictSame([code, stderr], [0, '']);
     t.match(JSON.parse(stdout), { nodes: ['node-2', 'node-3', 'node-4'], stores: [{ node: 'node-2' }], deleted: [] });
   });
   t.notOk(holdsText(operator.directory, 'a secret'), 'the backup lacks the purged text');

@@ -6,12 +6,15 @@ import type { Test } from 'tap';
 import type { DurableCluster } from '../../../processes/durable-cluster.js';
 import { temporaryDirectory } from '../../../support/directories.js';
 import { MAIN, NODE } from '../../../support/program.js';
+import { withoutProgress } from '../../../support/progress.js';
 
 export function lumesh(...args: string[]): Promise<{ code: number | null; stdout: string; stderr: string }> {
   const child = spawn(NODE, [MAIN, ...args], { stdio: ['ignore', 'pipe', 'pipe'] });
   const output = { stdout: '', stderr: '' };
   for (const name of ['stdout', 'stderr'] as const) child[name].on('data', (text) => (output[name] += text));
-  return new Promise((resolve) => child.on('close', (code) => resolve({ code, ...output })));
+  return new Promise((resolve) =>
+    child.on('close', (code) => resolve({ code, stdout: output.stdout, stderr: withoutProgress(output.stderr) })),
+  );
 }
 
 export class Operator {

@@ -1,5 +1,4 @@
 /** `storage backup --cluster` records the time of its backup. */
-
 import { once } from 'node:events';
 import { mkdirSync, readdirSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -8,7 +7,6 @@ import { join } from 'node:path';
 import t from 'tap';
 import { FILE, gaugeAt } from '../../../node/last-backup/nodes.js';
 import { DurableCluster } from '../../../processes/durable-cluster.js';
-import { withoutProgress } from '../../../support/progress.js';
 import { lumesh, Operator } from './operator.js';
 
 t.test('Cluster backup: records its time unless --no-record is given, and only warns if that fails', async (t) => {
@@ -34,7 +32,7 @@ t.test('Cluster backup: records its time unless --no-record is given, and only w
   t.match(await operator.backUp(node), {
     code: 0,
     stdout: /complete and verified/,
-    stderr: /^warning: the time of the backup was not recorded .*no node has saved/m,
+    stderr: /^warning: the time of the backup was not recorded .*no node has saved/,
   });
   t.match(await lumesh('storage', 'backup', join(operator.directory, 'one'), '--no-record', '--api', api), {
     code: 2,
@@ -64,7 +62,7 @@ t.test('Cluster backup: repeats its requests after a rate limit or a lost connec
   const entry = { addresses: { api: `127.0.0.1:${(balancer.address() as AddressInfo).port}` } };
 
   const { stdout, stderr } = await operator.backUp(entry, '--json');
-  t.equal(withoutProgress(stderr), '');
+  t.equal(stderr, '');
   t.equal(await gaugeAt(node.addresses.api), JSON.parse(stdout).time);
   failures = Array(100).fill(refusal('overloaded'));
   t.match(await operator.backUp(entry), { code: 0, stderr: /was not recorded .*overloaded/ }, 'the retries end');
